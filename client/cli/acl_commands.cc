@@ -22,13 +22,14 @@ struct AclOptions {
   std::string actions;
   std::vector<std::string> resources;
   bool deny = false;
+  bool kafka = false;
   bool force = false;
 };
 
 // "read" of ACTION_READ, "transactional_id" of RESOURCE_KIND_TRANSACTIONAL_ID.
 std::string AclWord(const std::string& value) {
   constexpr std::string_view kKindPrefix = "RESOURCE_KIND_";
-  return LowerCase(value.substr(value.starts_with(kKindPrefix) ? kKindPrefix.size() : value.rfind('_') + 1));
+  return LowerCase(value.substr(value.starts_with(kKindPrefix) ? kKindPrefix.size() : value.find('_') + 1));
 }
 
 // 0: the enum has no value of this name.
@@ -47,6 +48,7 @@ std::string ParseGrants(const AclOptions& options, Grants* grants) {
     const size_t colon = resource.find(':');
     v1::Grant grant;
     grant.set_deny(options.deny);
+    grant.set_kafka(options.kafka);
     grant.set_kind(static_cast<v1::ResourceKind>(AclNumber(*v1::ResourceKind_descriptor(), resource.substr(0, colon))));
     if (colon != std::string::npos) grant.set_name(resource.substr(colon + 1));
     if (grant.kind() == v1::RESOURCE_KIND_UNSPECIFIED || grant.name().empty() != (grant.kind() == v1::RESOURCE_KIND_CLUSTER)) {
@@ -59,7 +61,9 @@ std::string ParseGrants(const AclOptions& options, Grants* grants) {
       return "'" + Excerpt(resource) + "' has a * before its end; only prefixes can be granted";
     std::istringstream words(actions);
     for (std::string word; words >> word;) {
-      grant.set_action(static_cast<v1::Action>(AclNumber(*v1::Action_descriptor(), word)));
+      const bool is_all = options.kafka && LowerCase(word) == "all";
+      grant.set_action(is_all ? v1::ACTION_ADMIN : static_cast<v1::Action>(AclNumber(*v1::Action_descriptor(), word)));
+      if (grant.action() > v1::ACTION_IMPERSONATE && !options.kafka) return "'" + word + "' is an operation of Kafka's ACLs; add --kafka";
       if (grant.action() == v1::ACTION_UNSPECIFIED) {
         return "'" + Excerpt(word) + "' is not an action; use read, write, describe, create, delete, alter, admin or impersonate";
       }
@@ -67,6 +71,10 @@ std::string ParseGrants(const AclOptions& options, Grants* grants) {
     }
   }
   return grants->empty() ? "no action is given" : "";
+}
+
+std::string AclAction(const v1::Grant& grant) {
+  return grant.kafka() && grant.action() == v1::ACTION_ADMIN ? "all" : AclWord(v1::Action_Name(grant.action()));
 }
 
 // "topic:orders", "group:shop.*", "cluster".
@@ -115,11 +123,12 @@ int RemoveGrants(Session& session, const AclOptions& options) {
   return ReportChange(session, ChangeSecurity(session, "RemoveGrants", request), "revoked");
 }
 
-// "no such topic" for a dangling grant, else nothing.
+// "Kafka ACL", "no such topic" for a dangling grant, both, or nothing.
 std::string AclNote(const v1::SubjectGrants& row, const v1::Grant& grant) {
   const auto same = [&grant](const v1::Grant& other) { return other.kind() == grant.kind() && other.name() == grant.name(); };
   const bool dangling = !grant.prefix() && std::any_of(row.dangling_grants().begin(), row.dangling_grants().end(), same);
-  return dangling ? "no such " + AclWord(v1::ResourceKind_Name(grant.kind())) : "";
+  const std::string missing = dangling ? "no such " + AclWord(v1::ResourceKind_Name(grant.kind())) : "";
+  return grant.kafka() ? "Kafka ACL" + (dangling ? ", " + missing : "") : missing;
 }
 
 int ListGrants(Session& session, const std::string& subject) {
@@ -129,15 +138,15 @@ int ListGrants(Session& session, const std::string& subject) {
   if (const client::Error error = CallAllPages(session, SecurityMethod("ListGrants"), request, &all); !error.ok())
     return session.Fail(error);
   if (session.json()) return session.PrintJson(all), kExitOk;
-  const bool notes =
-      std::any_of(all.subjects().begin(), all.subjects().end(), [](const auto& row) { return !row.dangling_grants().empty(); });
+  const bool notes = std::any_of(all.subjects().begin(), all.subjects().end(), [](const auto& row) {
+    return !row.dangling_grants().empty() || std::ranges::any_of(row.grants(), &v1::Grant::kafka);
+  });
   std::vector<std::string> header = {"SUBJECT", "EFFECT", "ACTION", "RESOURCE"};
   if (notes) header.emplace_back("NOTE");
   Table table(std::move(header));
   for (const v1::SubjectGrants& row : all.subjects()) {
     for (const v1::Grant& grant : row.grants()) {
-      std::vector<std::string> cells = {row.subject(), grant.deny() ? "deny" : "allow", AclWord(v1::Action_Name(grant.action())),
-                                        AclResource(grant)};
+      std::vector<std::string> cells = {row.subject(), grant.deny() ? "deny" : "allow", AclAction(grant), AclResource(grant)};
       if (notes) cells.push_back(AclNote(row, grant));
       table.Add(std::move(cells));
     }
@@ -184,6 +193,8 @@ void AddAclCommands(Command app, Session& session) {
     verb.AddFlag("--deny", options->deny, "The grant is a denial, which overrides every grant that allows");
   }
   for (const Command verb : {grant, revoke, check}) {
+    verb.AddFlag("--kafka", options->kafka,
+                 "A Kafka ACL: the actions are Kafka's operations, such as all, describe_configs or alter_configs");
     verb.AddOption("ACTIONS", options->actions, "Comma-separated: read, write, describe, create, delete, alter, admin, impersonate")
         .Required();
     verb.AddOption("RESOURCE", options->resources,

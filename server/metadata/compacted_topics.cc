@@ -15,6 +15,7 @@ constexpr std::string_view kCompact = "compact";
 constexpr std::string_view kDelete = "delete";
 constexpr std::string_view kKeyPlacement = "key_placement";
 constexpr std::string_view kHashPlacement = "hash";
+constexpr std::string_view kTimestampBehindMax = "timestamp_behind_ms_max";
 
 template <typename Settings>
 std::string_view ValueIn(const Settings& configs, std::string_view name, std::string_view otherwise) {
@@ -26,6 +27,9 @@ std::string_view CleanupOf(const Topic& topic) { return ValueIn(topic.configs, k
 
 uint32_t LevelOf(std::string_view name, std::string_view value) {
   if (name == kDeadLettersOfSetting) return feature::kQueues.level;
+  if (name.ends_with("compaction_lag_ms_min") || name.ends_with("compaction_lag_ms_max") || name.ends_with(kTimestampBehindMax)) {
+    return feature::kCompactionLag.level;
+  }
   if (IsKafkaConfig(name) || name.ends_with(kKeyPlacement) || name == "node_replicas_max") return feature::kKafkaTopics.level;
   if (name.ends_with(kTransactionsSetting) || name.starts_with("transaction_")) return feature::kTransactions.level;
   if (name == kCleanup) return value == kCompact || value == kDelete ? feature::kCompactedTopics.level : feature::kStorageSettings.level;
@@ -86,6 +90,7 @@ bool HasFreeKeyPlacement(const Topic& topic) { return ValueIn(topic.configs, kKe
 bool Inherits(const Topic& topic, std::string_view name, const Image& image) {
   if (name == "retention_ms" || name == "retention_bytes") return CleanupOf(topic) != kCompact;
   if (name == "compression") return !IsCompacted(topic) || image.feature_level() >= feature::kSegmentedCompaction.level;
+  if (name == kTimestampBehindMax) return !IsDeadLetterTopic(topic);  // a dead letter keeps its record's timestamp
   return name != kCleanup && name != kKeyPlacement && name != kTransactionsSetting && name != kDeadLettersOfSetting;
 }
 

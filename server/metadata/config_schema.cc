@@ -39,6 +39,23 @@ constexpr std::array kKeys = {
                      "keeps the newest record of each key, and records can be read by key. delete,compact: the topic is compacted, and "
                      "retention also deletes the oldest keys. The policy of a topic can be changed; the cluster setting applies only to "
                      "new topics."},
+    ConfigKey{.name = "compaction_lag_ms_max",
+              .scope = ConfigScope::kTopic,
+              .type = ConfigType::kInteger,
+              .default_value = "-1",
+              .min = 1,
+              .max = kNoEnd,
+              .unlimited = true,
+              .doc = "How long after its append a record is compacted at the latest, in milliseconds. The time is at least 5 seconds, and "
+                     "at least twice compaction_lag_ms_min. -1 means no limit."},
+    ConfigKey{.name = "compaction_lag_ms_min",
+              .scope = ConfigScope::kTopic,
+              .type = ConfigType::kInteger,
+              .default_value = "0",
+              .min = 0,
+              .max = kNoEnd,
+              .doc = "How long compaction keeps a record after a newer one with its key was appended, in milliseconds. It can stay twice "
+                     "as long. Reading by key always returns the newest record."},
     ConfigKey{.name = "compression",
               .scope = ConfigScope::kTopic,
               .type = ConfigType::kChoice,
@@ -114,7 +131,7 @@ constexpr std::array kKeys = {
               .min = 1,
               .max = 32 * kMiB,
               .doc = "The maximum size of a serialized record, in bytes. A request is limited to 8 MiB, so a larger record must be sent "
-                     "compressed."},
+                     "compressed. For Kafka's clients it limits the batch as they send it instead."},
     ConfigKey{.name = "retention_bytes",
               .scope = ConfigScope::kTopic,
               .type = ConfigType::kInteger,
@@ -141,6 +158,15 @@ constexpr std::array kKeys = {
               .max = kNoEnd,
               .doc = "How far a record's timestamp may be ahead of the broker's clock, in milliseconds. A record with a later timestamp is "
                      "rejected."},
+    ConfigKey{.name = "timestamp_behind_ms_max",
+              .scope = ConfigScope::kTopic,
+              .type = ConfigType::kInteger,
+              .default_value = "-1",
+              .min = 0,
+              .max = kNoEnd,
+              .unlimited = true,
+              .doc = "How far a record's timestamp may be behind the broker's clock, in milliseconds. A record with an earlier timestamp "
+                     "is rejected. -1 means no limit. The cluster setting does not apply to dead-letter topics."},
     ConfigKey{.name = "timestamp_type",
               .scope = ConfigScope::kTopic,
               .type = ConfigType::kChoice,

@@ -26,6 +26,7 @@ flotilla_library(
     key_maintenance.cc
     key_mode.cc
     key_reads.cc
+    lagging_keys.cc
     log_front.cc
     offset_map.cc
     partition.cc

@@ -115,6 +115,8 @@ struct PreparedBatch {
   RecordSetSummary summary;
   // CRC32C of the RecordSet before compression; equal to `crc32c` without a codec.
   uint32_t plain_crc32c = 0;
+  // As flotilla.v1.RecordBatch.kafka_size_bytes. It is not stored.
+  uint32_t kafka_size_bytes = 0;
 };
 
 // Checks the bytes against the claims and the limits that hold for every topic: sizes, CRC, codec, every tag

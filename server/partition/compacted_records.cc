@@ -12,6 +12,8 @@ namespace {
 // Takes the position of a batch header's version, so that the two formats cannot be confused.
 constexpr uint8_t kVersion = 2;
 constexpr uint8_t kVersionWhereRowsStay = 3;
+// In the record count of a run.
+constexpr uint32_t kReplacedBit = uint32_t{1} << 31U;
 
 Status Corrupt(const std::string& what) {
   return Status(Reason::kCorruptMessage, "compacted records: " + what + "; the format is unknown");
@@ -21,7 +23,9 @@ Status Corrupt(const std::string& what) {
 Result<CompactedRun> ReadRun(const Bytes& payload, ByteReader* in) {
   CompactedRun run;
   run.base_offset = Offset{in->Little<uint64_t>()};
-  run.record_count = in->Little<uint32_t>();
+  const auto count = in->Little<uint32_t>();
+  run.record_count = count & ~kReplacedBit;
+  run.replaced = (count & kReplacedBit) != 0;
   const auto bytes = in->Little<uint32_t>();
   run.leader_epoch = Term{in->Little<uint64_t>()};
   run.min_timestamp_ms = in->Little<int64_t>();
@@ -129,14 +133,15 @@ Result<CompactedBatch> DecodeCompacted(const Bytes& payload) {
   return batch;
 }
 
-void CompactedWriter::Add(const RecordView& record, const Origin& origin, Offset offset, int64_t deleted_since_ms) {
+void CompactedWriter::Add(const RecordView& record, const Origin& origin, Offset offset, int64_t deleted_since_ms, bool replaced) {
   const bool deletes = record.deletes();
-  const bool follows = records_ != 0 && offset == base_offset_ + records_ && origin == origin_ &&
+  const bool follows = records_ != 0 && offset == base_offset_ + records_ && origin == origin_ && replaced == replaced_ &&
                        (!deletes || !deletes_ || deleted_since_ms == deleted_since_ms_);
   if (!follows) {
     EndRun();
     base_offset_ = offset;
     origin_ = origin;
+    replaced_ = replaced;
   }
   if (deletes) {
     deletes_ = true;
@@ -153,7 +158,7 @@ void CompactedWriter::Add(const RecordView& record, const Origin& origin, Offset
 void CompactedWriter::EndRun() {
   if (records_ == 0) return;
   AppendLittle<uint64_t>(base_offset_.value(), &runs_);
-  AppendLittle<uint32_t>(records_, &runs_);
+  AppendLittle<uint32_t>(records_ | (replaced_ ? kReplacedBit : 0), &runs_);
   AppendLittle<uint32_t>(static_cast<uint32_t>(bytes_.size()), &runs_);
   AppendLittle<uint64_t>(origin_.leader_epoch.value(), &runs_);
   AppendLittle<int64_t>(min_timestamp_ms_, &runs_);

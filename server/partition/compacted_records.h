@@ -58,6 +58,8 @@ struct CompactedRun {
   int64_t deleted_since_ms = 0;
   BatchHeader header;
   Bytes records;
+  // Their keys have newer records, which are within the topic's minimum compaction lag.
+  bool replaced = false;
 
   Offset end_offset() const { return base_offset + record_count; }
   Origin origin() const {
@@ -89,10 +91,11 @@ Result<CompactedBatch> DecodeCompacted(const Bytes& payload);
 // The uncompressed records of a kData entry. New records are returned as one run. DATA_LOSS.
 Result<CompactedBatch> OpenEntry(const storage::Entry& entry);
 
-// Calls `visit(record, offset)` for each record that has an indexable key.
+// Calls `visit(record, offset)` for each record that has an indexable key, and is not known to be replaced.
 template <typename Visit>
 void ForEachKeyOf(const CompactedBatch& batch, Visit visit) {
   for (const CompactedRun& run : batch.runs) {
+    if (run.replaced) continue;
     Offset offset = run.base_offset;
     for (RecordWalk walk(run.records.view()); walk.Next(); ++offset) {
       if (walk.record().indexable()) visit(walk.record(), offset);
@@ -102,8 +105,8 @@ void ForEachKeyOf(const CompactedBatch& batch, Visit visit) {
 
 class CompactedWriter {
  public:
-  // `deleted_since_ms`: for a tombstone, as in CompactedRun.
-  void Add(const RecordView& record, const Origin& origin, Offset offset, int64_t deleted_since_ms);
+  // `deleted_since_ms`, for a tombstone, and `replaced`: as in CompactedRun.
+  void Add(const RecordView& record, const Origin& origin, Offset offset, int64_t deleted_since_ms, bool replaced = false);
   // The uncompressed size of the runs so far.
   size_t bytes() const { return runs_.size() + (records_ == 0 ? 0 : kCompactedRunBytes + bytes_.size()); }
   // The runs stay uncompressed if the header's codec would not make them smaller.
@@ -120,6 +123,7 @@ class CompactedWriter {
   Origin origin_;
   int64_t min_timestamp_ms_ = kNoTimestamp;
   int64_t max_timestamp_ms_ = kNoTimestamp;
+  bool replaced_ = false;
   bool deletes_ = false;
   int64_t deleted_since_ms_ = 0;
   std::string bytes_;

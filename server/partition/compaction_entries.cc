@@ -25,7 +25,7 @@ class CompactedEntries {
     // A large record may need all of an entry.
     const bool full = std::max(writer_.bytes(), compacted.record.framed.size()) >= entry_bytes_;
     if (full && writer_.bytes() != 0) FLOTILLA_RETURN_IF_ERROR(EndEntry(compacted.offset));
-    writer_.Add(compacted.record, compacted.origin, compacted.offset, compacted.deleted_since_ms);
+    writer_.Add(compacted.record, compacted.origin, compacted.offset, compacted.deleted_since_ms, compacted.replaced);
     last_ = compacted.offset;
     return {};
   }

@@ -49,7 +49,8 @@ void Compactor::Leave() {
   if (std::exchange(has_slot_, false)) counters_.time += context_.around.clock.Now() - slot_since_;
   progress_.reset();
   survey_.reset();
-  fits_ = {};
+  surveyed_ = {};
+  lagging_keys_.reset();
   if (context_.around.compaction_slots != nullptr) context_.around.compaction_slots->Leave(this);
 }
 
@@ -85,7 +86,10 @@ bool Compactor::Due() const {
   const bool hurried = context_.now < hurry_until_;
   const bool too_large = config.retention_bytes >= 0 && all > static_cast<uint64_t>(config.retention_bytes);
   const uint64_t waste = trimmed + (hurried || too_large ? fresh.bytes : 0);
-  if (waste > all / kWasteShare) return Rested(options.compaction_pause_ms / kUrgentPauseShare, kAnyPace);
+  // No new record is older than the last compaction's first entry, and the next compaction waits for the minimum lag.
+  const bool overdue = config.compaction_lag_ms_max >= 0 && (has_new || expired) &&
+                       Rested(config.compaction_lag_ms_max - config.compaction_lag_ms_min, kAnyPace);
+  if (overdue || waste > all / kWasteShare) return Rested(options.compaction_pause_ms / kUrgentPauseShare, kAnyPace);
   if (hurried && tombstones) return Rested(options.compaction_pause_ms / kUrgentPauseShare, kUrgentPace);
   if (tombstones) return Rested(options.compaction_pause_ms, kTombstonesPace);
   return (has_new || trimmed != 0) && Rested(kLeftoversPauses * options.compaction_pause_ms, kLeftoversPace);
@@ -96,7 +100,10 @@ bool Compactor::Wanted() const {
   if (!context_.config.keeps_keys || machine.key_mode().off() || !context_.MayServe().ok()) return false;
   if (machine.key_mode().indexing()) return true;
   const std::optional<Compaction>& running = machine.compaction().running();
-  return running ? machine.indexed_end() >= running->end : Due();
+  if (!running) return Due();
+  const int64_t lag_ms = context_.config.compaction_lag_ms_min;
+  if (lag_ms > 0 && context_.around.clock.WallMillis() - machine.compaction().begun_ms() < lag_ms) return false;
+  return machine.indexed_end() >= running->end;
 }
 
 void Compactor::OnTick() {
@@ -164,8 +171,13 @@ void Compactor::Compact() {
   if (SegmentIsDone(running)) return EndSegment(*running.open);
   if (const Status writable = context_.MayWrite(Need::kMaintenance); !writable.ok()) return Fail(writable);
   const std::optional<uint64_t> spare = SpareBytes();
-  if (spare && !context_.config.compacts_in_segments && fits_ != running.begin) {
+  if (spare && !context_.config.compacts_in_segments && surveyed_ != running.begin) {
     survey_ = Survey{.next = running.open->end, .spare_bytes = *spare};
+  }
+  if (context_.config.compaction_lag_ms_min > 0 && surveyed_ != running.begin) {
+    progress_.reset();
+    survey_ = Survey{.next = Offset{}, .spare_bytes = UINT64_MAX};
+    lagging_keys_.emplace(running.begin, context_.options.lagging_keys_bytes_max);
   }
   if (!Yields()) Step();
 }
@@ -257,8 +269,11 @@ void Compactor::Step() {
   if (!progress_ || progress_->term != term || progress_->task != begin) progress_ = {.term = term, .task = begin, .cursor = {next}};
   if (progress_->cursor.next != next) progress_->cursor = {next};
   if (progress_->offset_map == nullptr || progress_->offset_map->SpentAt(first)) {
-    const OffsetMap::Scope scope{
-        .from = first, .end = end, .indexed = machine.key_mode().on(), .offsets_max = context_.options.offset_map_offsets_max};
+    const OffsetMap::Scope scope{.from = first,
+                                 .end = end,
+                                 .indexed = machine.key_mode().on(),
+                                 .offsets_max = context_.options.offset_map_offsets_max,
+                                 .lags = lagging_keys_.has_value()};
     progress_->offset_map = std::make_shared<OffsetMap>(scope, machine.keys());
   }
   const std::optional<Compaction>& running = machine.compaction().running();
@@ -294,15 +309,28 @@ void Compactor::OnGathered(Term term, Result<Gathered> gathered) {
   // The step was still building the offset map, or read only new records.
   if (gathered->to.next == gathered->from && gathered->from != task().end) return Step();
   if (!context_.machine.keys().cursor() && !unapplied_.Read(context_)) return Rest();
-  std::erase_if(gathered->records, [this](const Gathered::Record& old) { return IsReplaced(old); });
+  DropReplaced(&gathered->records);
+  if (survey_ && lagging_keys_) return AddToSurvey(gathered->to.next, 0);
   Write(*gathered);
 }
 
-bool Compactor::IsReplaced(const Gathered::Record& old) const {
-  if (!old.record.indexable()) return false;
+void Compactor::DropReplaced(std::vector<Gathered::Record>* records) {
+  std::vector<Gathered::Record> kept;
+  for (Gathered::Record& old : *records) {
+    const std::optional<Offset> newer = FindNewer(old);
+    if (newer && progress_->offset_map->Counts(*newer)) continue;
+    old.replaced |= newer.has_value();
+    if (old.replaced && survey_) lagging_keys_->Add(*old.record.key, old.offset);
+    if (!old.replaced || !lagging_keys_->HasAfter(*old.record.key, old.offset)) kept.push_back(old);
+  }
+  *records = std::move(kept);
+}
+
+std::optional<Offset> Compactor::FindNewer(const Gathered::Record& old) const {
+  if (!old.record.indexable()) return std::nullopt;
   const KeyPosition* newest = context_.machine.keys().cursor() ? nullptr : unapplied_.Find(*old.record.key);
   if (newest == nullptr && progress_->offset_map->MayHaveChanged(*old.record.key)) newest = context_.machine.keys().Find(*old.record.key);
-  return newest != nullptr && newest->offset > old.offset;
+  return newest != nullptr && newest->offset > old.offset ? std::optional(newest->offset) : std::nullopt;
 }
 
 void Compactor::Write(const Gathered& gathered) {
@@ -340,7 +368,7 @@ void Compactor::AddToSurvey(Offset to, size_t bytes) {
   const Compaction& running = *context_.machine.compaction().running();
   if (to == running.end) {
     survey_.reset();
-    fits_ = running.begin;
+    surveyed_ = running.begin;
   }
   Step();
 }

@@ -13,6 +13,9 @@
 // With transactions, a compaction ends at the last stable offset and drops aborted batches. It waits until the key index has reached its
 // end, and only indexed records replace older ones: any other record may be aborted, or not yet visible to read-committed consumers.
 //
+// With a minimum compaction lag, a compaction waits that long after its first entry, and only the records that it covers replace older
+// ones. A survey then finds the last such record of each key that was written again meanwhile.
+//
 // The compactor also writes the entries of key_mode.h when compaction is enabled or disabled, so they never interleave with its steps.
 #pragma once
 
@@ -27,6 +30,7 @@
 #include "server/partition/compaction_state.h"
 #include "server/partition/context.h"
 #include "server/partition/gather.h"
+#include "server/partition/lagging_keys.h"
 #include "server/partition/retention.h"
 #include "server/partition/unapplied_keys.h"
 
@@ -128,8 +132,10 @@ class Compactor final : private raft::ProposalSink {
   void Step();
   Task task() const;
   void OnGathered(Term term, Result<Gathered> gathered);
-  // Whether the in-memory index has a newer record of its key.
-  bool IsReplaced(const Gathered::Record& old) const;
+  // Removes the records that a newer one replaces, by the in-memory index and the survey. Marks those that only the lag keeps.
+  void DropReplaced(std::vector<Gathered::Record>* records);
+  // The offset of a newer record of its key in the in-memory index.
+  std::optional<Offset> FindNewer(const Gathered::Record& old) const;
   void Write(const Gathered& gathered);
   void AddToSurvey(Offset to, size_t bytes);
   bool Propose(CompactionStep step);
@@ -149,7 +155,8 @@ class Compactor final : private raft::ProposalSink {
   raft::Tick check_at_ = 0;
   std::optional<Progress> progress_;
   std::optional<Survey> survey_;
-  LogIndex fits_;  // the compaction that a survey found free space for
+  LogIndex surveyed_;                        // the compaction whose survey has succeeded
+  std::optional<LaggingKeys> lagging_keys_;  // of a compaction with a minimum lag
   // The end offset at which a compaction met an expired tombstone as the last record.
   std::optional<Offset> expired_last_record_end_;
   raft::Tick hurry_until_ = 0;

@@ -23,6 +23,7 @@ struct PartitionConfig {
   size_t batch_bytes_max = kBatchRecordsBytesMax;
   TimestampType timestamp_type = TimestampType::kCreateTime;
   int64_t timestamp_ahead_ms_max = limits::kTimestampAheadMillisDefault;
+  int64_t timestamp_behind_ms_max = -1;  // negative: no limit
   // It keeps the newest record of each key, and lets go of the others.
   bool keeps_keys = false;
   // How often that has changed since the topic was made. The leader writes each change into the log (key_mode.h).
@@ -37,6 +38,9 @@ struct PartitionConfig {
   bool keeps_last_record = false;
   // A deletion stays so long behind the clean point.
   int64_t tombstone_retention_ms = 24 * 60 * 60 * 1000;
+  // A record replaces older ones no sooner than the first, and no later than the second. Negative: no limit.
+  int64_t compaction_lag_ms_min = 0;
+  int64_t compaction_lag_ms_max = -1;
   // Records go when they are so old, and the oldest ones while the log takes more than so much. Negative: for ever, without a limit.
   int64_t retention_ms = -1;
   int64_t retention_bytes = -1;
@@ -73,6 +77,7 @@ struct PartitionOptions {
   size_t compacted_entry_bytes = limits::kCompactedEntryBytes;
   uint64_t segment_bytes = limits::kSegmentBytes;
   size_t offset_map_offsets_max = limits::kOffsetMapOffsetsMax;
+  size_t lagging_keys_bytes_max = limits::kLaggingKeysBytesMax;
   // Where little is written, time lets cleanings begin: see compactor.h.
   int64_t compaction_pause_ms = 60 * 1000;
 };

@@ -35,6 +35,8 @@ class Gatherer {
   }
 
  private:
+  enum class Fate : uint8_t { kMayBeNewest, kReplaced, kDropped };
+
   GatherCursor& at() { return out_.to; }
   bool Full() const { return taken_bytes_ >= limits::kCompactionStepBytes || out_.scanned >= call_.records_max; }
   bool Done() const { return Full() || read_bytes_ >= limits::kCompactionReadBytes || out_.to.next >= call_.end; }
@@ -111,14 +113,15 @@ class Gatherer {
     const std::string_view set = run.records.view();
     for (RecordWalk walk(set.substr(FindRecord(set, static_cast<uint32_t>(offset - run.base_offset)))); !Full() && walk.Next(); ++offset) {
       const RecordView& record = walk.record();
-      const Result<bool> newest = MayBeNewest(record, offset);
-      if (!newest.ok()) return newest.status();
-      if (*newest) {
+      const Result<Fate> fate = FateOf(record, offset);
+      if (!fate.ok()) return fate.status();
+      if (*fate != Fate::kDropped) {
         out_.records.push_back({.record = record,
                                 .origin = run.origin(),
                                 .index = at().position,
                                 .offset = offset,
-                                .deleted_since_ms = record.deletes() ? deleted_since_ms : 0});
+                                .deleted_since_ms = record.deletes() ? deleted_since_ms : 0,
+                                .replaced = *fate == Fate::kReplaced});
         taken_bytes_ += record.framed.size();
       }
       at().next = offset + 1;
@@ -127,18 +130,19 @@ class Gatherer {
     return {};
   }
 
-  Result<bool> MayBeNewest(const RecordView& record, Offset offset) {
+  Result<Fate> FateOf(const RecordView& record, Offset offset) {
     if (offset < call_.log_start) {
       out_.trimmed = true;
-      return false;
+      return Fate::kDropped;
     }
-    if (!record.indexable() || offset_map_ == nullptr) return true;
+    if (!record.indexable() || offset_map_ == nullptr) return Fate::kMayBeNewest;
     const OffsetMap::Verdict verdict = offset_map_->Judge(*record.key, offset);
-    if (verdict != OffsetMap::Verdict::kUnknown) return verdict == OffsetMap::Verdict::kStays;
-    if (call_.rows_void) return true;
+    if (verdict == OffsetMap::Verdict::kReplaced) return Fate::kDropped;
+    if (verdict == OffsetMap::Verdict::kStays || call_.rows_void) return Fate::kMayBeNewest;
     const Result<std::optional<KeyPosition>> stored = StoredPosition(log_, call_.group, *record.key);
     if (!stored.ok()) return stored.status();
-    return !stored->has_value() || (*stored)->offset <= offset;
+    if (!stored->has_value() || (*stored)->offset <= offset) return Fate::kMayBeNewest;
+    return offset_map_->Counts((*stored)->offset) ? Fate::kDropped : Fate::kReplaced;
   }
 
   const GatherCall& call_;

@@ -52,6 +52,7 @@ struct Gathered {
     LogIndex index;
     Offset offset;
     int64_t deleted_since_ms = 0;
+    bool replaced = false;  // by a record that does not count yet
 
     KeyPosition position() const { return {.index = index, .offset = offset, .deleted = record.deletes()}; }
   };

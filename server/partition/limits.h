@@ -94,6 +94,8 @@ inline constexpr size_t kCompactedEntryBytes = 32 * kKiB;
 inline constexpr uint64_t kSegmentBytes = 256 * kMiB;
 // Offsets of newest records that a cleaning has in memory, 4 bytes each (offset_map.h).
 inline constexpr size_t kOffsetMapOffsetsMax = 8 * 1024 * 1024;
+// For the keys that were written again within a minimum compaction lag: about 150,000 short ones (lagging_keys.h).
+inline constexpr size_t kLaggingKeysBytesMax = 16 * kMiB;
 // Records in one answer to who reads by key: every stub receives it.
 inline constexpr size_t kKeyAnswerBytesMax = 2 * kMiB + 512 * kKiB;
 // Partitions of a node that are cleaned at a time: each has up to 40 MiB in memory.

@@ -17,6 +17,7 @@ OffsetMap::OffsetMap(const Scope& scope, KeyIndex& index)
       rows_void_(index.is_void()),
       changed_(std::make_shared<KeyFilter>(scope.end - scope.from)),
       counted_(scope.end - scope.from),
+      lagging_(scope.lags ? scope.end - scope.from : 0),
       covered_end_(std::min(scope.end, scope.from + std::numeric_limits<uint32_t>::max())) {
   index.ReportChangesTo(changed_);
   index.ForEachInMemory([this](std::string_view key, const KeyPosition& position) {
@@ -45,6 +46,7 @@ Status OffsetMap::ReadRows(const storage::LogReader& log, GroupId group) {
 
 void OffsetMap::Count(std::string_view key, Offset newest) {
   ++keys_;
+  if (!Counts(newest)) return lagging_.Add(key);
   if (scope_.indexed || newest >= scope_.end) counted_.Add(key);
   if (!scope_.indexed || !Covers(newest)) return;
   newest_.push_back(static_cast<uint32_t>(newest - scope_.from));
@@ -60,7 +62,7 @@ void OffsetMap::KeepLowerHalf() {
 
 OffsetMap::Verdict OffsetMap::Judge(std::string_view key, Offset offset) const {
   if (!scope_.indexed) return counted_.MayHave(key) || changed_->MayHave(key) ? Verdict::kUnknown : Verdict::kStays;
-  if (!Covers(offset)) return Verdict::kUnknown;
+  if (!Covers(offset) || (scope_.lags && lagging_.MayHave(key))) return Verdict::kUnknown;
   if (std::binary_search(newest_.begin(), newest_.end(), offset - scope_.from)) {
     return changed_->MayHave(key) ? Verdict::kUnknown : Verdict::kStays;
   }

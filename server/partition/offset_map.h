@@ -26,6 +26,7 @@ class OffsetMap {
     Offset end;
     bool indexed = true;  // false: their keys have no rows yet, so only a record after `end` replaces one
     size_t offsets_max = limits::kOffsetMapOffsetsMax;
+    bool lags = false;  // true: records from `end` on replace none, and the verdict for their keys is kUnknown
   };
   enum class Verdict : uint8_t { kStays, kReplaced, kUnknown };
 
@@ -38,6 +39,8 @@ class OffsetMap {
 
   // Requires complete().
   Verdict Judge(std::string_view key, Offset offset) const;
+  // Whether the record at `offset` replaces the older ones of its key.
+  bool Counts(Offset offset) const { return !scope_.lags || offset < scope_.end; }
   // False: the key was not in the in-memory index when the map was created, and no record of it was applied since.
   bool MayHaveChanged(std::string_view key) const { return changed_->MayHave(key); }
   // With too many keys the map covers only the first records of its scope. Returns whether a new map is worth its cost from `offset` on.
@@ -52,6 +55,7 @@ class OffsetMap {
   const bool rows_void_;
   const std::shared_ptr<KeyFilter> changed_;
   KeyFilter counted_;
+  KeyFilter lagging_;             // the keys whose newest record does not count
   std::vector<uint32_t> newest_;  // offsets, counted from scope_.from; sorted when complete
   Offset covered_end_;
   std::string after_;  // the last row that was read

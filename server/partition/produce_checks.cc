@@ -61,7 +61,14 @@ Status ProducePath::CheckTransaction(const ProduceCall& call) const {
 Status ProducePath::CheckLimits(const ProduceCall& call) const {
   const PartitionConfig& config = context_.config;
   const NumberedBytes& largest = call.batch.summary.largest;
-  if (largest.bytes > config.record_bytes_max) {
+  if (call.batch.kafka_size_bytes > config.record_bytes_max) {
+    return Refuse(Refusal::kRecordTooLarge, "the batch has " + std::to_string(call.batch.kafka_size_bytes) +
+                                                " bytes; max.message.bytes of the topic is " + std::to_string(config.record_bytes_max))
+        .With("record", largest.record)
+        .With("value", call.batch.kafka_size_bytes)
+        .With("limit", config.record_bytes_max);
+  }
+  if (call.batch.kafka_size_bytes == 0 && largest.bytes > config.record_bytes_max) {
     return Refuse(Refusal::kRecordTooLarge, "record " + std::to_string(largest.record) + " takes " + std::to_string(largest.bytes) +
                                                 " bytes; the limit of the topic is " + std::to_string(config.record_bytes_max))
         .With("record", largest.record)
@@ -79,8 +86,17 @@ Status ProducePath::CheckLimits(const ProduceCall& call) const {
 }
 
 Status ProducePath::CheckTimes(const RecordSetSummary& summary, int64_t now_ms) const {
+  if (context_.config.timestamp_type == TimestampType::kAppendTime) return {};
+  const int64_t behind_ms_max = context_.config.timestamp_behind_ms_max;
+  if (behind_ms_max >= 0 && summary.min_timestamp_ms != kNoTimestamp && now_ms - summary.min_timestamp_ms > behind_ms_max) {
+    return Refuse(Refusal::kTimestampOutOfRange, "a record has the timestamp " + std::to_string(summary.min_timestamp_ms) + ", more than " +
+                                                     std::to_string(behind_ms_max) + " ms behind the broker's clock (" +
+                                                     std::to_string(now_ms) + "); is it in milliseconds, and are the clocks right?")
+        .With("timestamp_ms", std::to_string(summary.min_timestamp_ms))
+        .With("limit_ms", std::to_string(now_ms - behind_ms_max));
+  }
   const int64_t limit = now_ms + std::min(context_.config.timestamp_ahead_ms_max, INT64_MAX - now_ms);
-  if (context_.config.timestamp_type == TimestampType::kAppendTime || summary.latest.timestamp_ms <= limit) return {};
+  if (summary.latest.timestamp_ms <= limit) return {};
   return Refuse(Refusal::kTimestampOutOfRange,
                 "record " + std::to_string(summary.latest.record) + " has the timestamp " + std::to_string(summary.latest.timestamp_ms) +
                     ", more than " + std::to_string(context_.config.timestamp_ahead_ms_max) + " ms ahead of the broker's clock (" +

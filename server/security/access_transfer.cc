@@ -6,6 +6,7 @@
 #include "server/feature_levels.h"
 #include "server/metadata/compacted_topics.h"
 #include "server/security/changes.h"
+#include "server/security/hashed_passwords.h"
 #include "server/security/limits.h"
 #include "storage/base/base64.h"
 #include "storage/tls/digests.h"
@@ -19,32 +20,9 @@ Status InvalidImport(const std::string& field, const std::string& problem) {
   return Status(Reason::kInvalidArgument, field + " " + problem).With("field", field);
 }
 
-Status CheckImportedBytes(const std::string& field, const std::string& bytes, size_t min, size_t max) {
-  if (min <= bytes.size() && bytes.size() <= max) return {};
-  return InvalidImport(field, "has " + std::to_string(bytes.size()) + " bytes; use " + (min == max ? "" : std::to_string(min) + " to ") +
-                                  std::to_string(max));
-}
-
 Status CheckSubjectName(const std::string& name, const std::string& field) {
   if (name == kEverybody) return {};
   return CheckName(IsUser(name) ? name : name.substr(kRolePrefix.size()), field);
-}
-
-Status ImportPassword(const v1::ExportedPassword& password, const SecretSource& secrets, Subject* user) {
-  FLOTILLA_RETURN_IF_ERROR(CheckImportedBytes("password.salt", password.salt(), 1, limits::kImportedSaltBytesMax));
-  FLOTILLA_RETURN_IF_ERROR(CheckImportedBytes("password.stored_key", password.stored_key(), kImportedHashBytes, kImportedHashBytes));
-  FLOTILLA_RETURN_IF_ERROR(CheckImportedBytes("password.server_key", password.server_key(), kImportedHashBytes, kImportedHashBytes));
-  if (password.iterations() < limits::kImportedIterationsMin || password.iterations() > limits::kImportedIterationsMax) {
-    return InvalidImport("password.iterations", "is " + std::to_string(password.iterations()) + "; use " +
-                                                    std::to_string(limits::kImportedIterationsMin) + " to " +
-                                                    std::to_string(limits::kImportedIterationsMax));
-  }
-  PasswordKeys& keys = *user->mutable_password() = NewPasswordKeys(secrets);
-  keys.set_salt(password.salt());
-  keys.set_iterations(static_cast<uint32_t>(password.iterations()));
-  keys.set_stored_key(password.stored_key());
-  keys.set_server_key(password.server_key());
-  return {};
 }
 
 Status ImportUserFields(const v1::ExportedSubject& exported, const SecretSource& secrets, Subject* user) {
@@ -55,15 +33,15 @@ Status ImportUserFields(const v1::ExportedSubject& exported, const SecretSource&
     user->add_roles(std::string(kRolePrefix) + role);
   }
   for (const v1::ExportedApiKey& key : exported.keys()) {
-    FLOTILLA_RETURN_IF_ERROR(CheckImportedBytes("keys.key_id", key.key_id(), 1, limits::kCredentialIdBytesMax));
-    FLOTILLA_RETURN_IF_ERROR(CheckImportedBytes("keys.hash", key.hash(), kImportedHashBytes, kImportedHashBytes));
+    FLOTILLA_RETURN_IF_ERROR(CheckBytes("keys.key_id", key.key_id(), 1, limits::kCredentialIdBytesMax));
+    FLOTILLA_RETURN_IF_ERROR(CheckBytes("keys.hash", key.hash(), kImportedHashBytes, kImportedHashBytes));
     HashedKey& hashed = *user->add_keys();
     hashed.set_key_id(key.key_id());
     hashed.set_hash(key.hash());
     hashed.set_created_at_ms(key.create_time_ms());
   }
   user->set_created_at_ms(exported.create_time_ms());
-  return exported.has_password() ? ImportPassword(exported.password(), secrets, user) : Status();
+  return ImportPassword(exported, secrets, user);
 }
 
 Result<Subject> ImportSubject(const v1::ExportedSubject& exported, const SecretSource& secrets) {
@@ -81,7 +59,7 @@ Result<Subject> ImportSubject(const v1::ExportedSubject& exported, const SecretS
   if (name.starts_with(kRolePrefix) && !subject.limits().empty()) return InvalidImport("quota", "is set for the role " + Quoted(name));
   if (IsUser(name)) {
     FLOTILLA_RETURN_IF_ERROR(ImportUserFields(exported, secrets, &subject));
-  } else if (exported.has_password() || !exported.keys().empty() || !exported.roles().empty()) {
+  } else if (exported.has_password() || exported.has_password_sha512() || !exported.keys().empty() || !exported.roles().empty()) {
     return InvalidImport("subject", Quoted(name) + " is not a user, so it has no password, keys or roles");
   }
   return subject;
@@ -105,6 +83,7 @@ void KeepTokenKey(const Subject& existing, Subject* imported) {
 void PlanSubjectImport(Subject subject, const AccessImport& request, const std::string& caller, const metadata::Image& image,
                        ImportPlan* plan) {
   const std::string name = subject.name();
+  DropUnsupportedKeys(image, &subject);
   if (const Subject* existing = FindSubject(image, name); existing != nullptr) {
     const bool differs = ContentOf(*existing) != ContentOf(subject);
     if (name == caller || request.keep_existing) {
@@ -140,13 +119,7 @@ v1::ExportedSubject ExportSubject(const Subject& subject) {
   exported.set_subject(subject.name());
   for (const SubjectGrant& grant : subject.grants()) *exported.add_grants() = DescribeGrant(grant);
   for (const std::string& role : subject.roles()) exported.add_roles(role.substr(kRolePrefix.size()));
-  if (subject.has_password()) {
-    v1::ExportedPassword& password = *exported.mutable_password();
-    password.set_salt(subject.password().salt());
-    password.set_iterations(static_cast<int32_t>(subject.password().iterations()));
-    password.set_stored_key(subject.password().stored_key());
-    password.set_server_key(subject.password().server_key());
-  }
+  ExportPassword(subject, &exported);
   for (const HashedKey& hashed : subject.keys()) {
     v1::ExportedApiKey& key = *exported.add_keys();
     key.set_key_id(hashed.key_id());
@@ -168,7 +141,7 @@ std::string AccessFingerprint(const metadata::Image& image) {
 }
 
 Result<AccessImport> ParseAccessImport(const v1::ImportAccessRequest& request, const SecretSource& secrets) {
-  FLOTILLA_RETURN_IF_ERROR(CheckImportedBytes("origin_cluster_id", request.origin_cluster_id(), 1, limits::kOriginClusterIdBytesMax));
+  FLOTILLA_RETURN_IF_ERROR(CheckBytes("origin_cluster_id", request.origin_cluster_id(), 1, limits::kOriginClusterIdBytesMax));
   const size_t count = static_cast<size_t>(request.subjects_size()) + static_cast<size_t>(request.deleted_subjects_size());
   FLOTILLA_RETURN_IF_ERROR(CheckCount(count, limits::kImportSubjectsMax, "subjects in one import"));
   FLOTILLA_RETURN_IF_ERROR(CheckCount(request.ByteSizeLong(), limits::kImportBytesMax, "bytes in one import"));
@@ -192,8 +165,7 @@ Result<AccessImport> ParseAccessImport(const v1::ImportAccessRequest& request, c
 Result<ImportPlan> PlanAccessImport(const AccessImport& request, const std::string& caller, const metadata::Image& image) {
   FLOTILLA_RETURN_IF_ERROR(metadata::CheckLevel("ImportAccess", feature::kAccessExport.level, image));
   for (const Subject& subject : request.subjects) {
-    for (const SubjectGrant& grant : subject.grants())
-      FLOTILLA_RETURN_IF_ERROR(CheckKindSupported(static_cast<v1::ResourceKind>(grant.kind()), image));
+    for (const SubjectGrant& grant : subject.grants()) FLOTILLA_RETURN_IF_ERROR(CheckGrantSupported(grant, image));
   }
   ImportPlan plan;
   for (const Subject& subject : request.subjects) PlanSubjectImport(subject, request, caller, image, &plan);

@@ -22,7 +22,21 @@
 namespace flotilla::security {
 
 // With the numbers of flotilla.v1.Action.
-enum class Action : uint8_t { kNone, kRead, kWrite, kDescribe, kCreate, kDelete, kAlter, kAdmin, kImpersonate };
+enum class Action : uint8_t {
+  kNone,
+  kRead,
+  kWrite,
+  kDescribe,
+  kCreate,
+  kDelete,
+  kAlter,
+  kAdmin,
+  kImpersonate,
+  kDescribeConfigs,
+  kAlterConfigs,
+  kIdempotentWrite,
+  kClusterAction
+};
 
 // The call metadata with which a gateway names its client, as it was received.
 inline constexpr char kForAddress[] = "flotilla-for-address";

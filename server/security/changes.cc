@@ -11,6 +11,7 @@
 #include "server/metadata/replay.h"
 #include "server/metadata/request_memory.h"
 #include "server/metadata/topic_rules.h"
+#include "server/security/hashed_passwords.h"
 #include "server/security/identity.h"
 #include "server/security/impersonation.h"
 #include "server/security/limits.h"
@@ -95,9 +96,28 @@ Status RemoveRoles(const Texts& roles, Subject* user) {
   return {};
 }
 
+Status SetPassword(const std::optional<PasswordKeys>& password, const ScramCredentials& credentials, const Image& image, Subject* user) {
+  if (!password) return {};
+  if (!credentials.empty()) return ApplyScramCredentials(credentials, password->token_key(), image, user);
+  *user->mutable_password() = *password;
+  DropUnsupportedKeys(image, user);
+  return {};
+}
+
+Status CheckKafkaOperation(const v1::Grant& grant) {
+  if (!grant.kafka()) {
+    return grant.action() <= v1::ACTION_IMPERSONATE ? Status()
+                                                    : Invalid("action", v1::Action_Name(grant.action()) + " exists only in a Kafka ACL");
+  }
+  const v1::ResourceKind kind = grant.kind();
+  const bool in_kafka = kind != v1::RESOURCE_KIND_USER && kind != v1::RESOURCE_KIND_PATH && kind != v1::RESOURCE_KIND_QUEUE;
+  if (in_kafka && grant.action() != v1::ACTION_IMPERSONATE) return {};
+  return Invalid("kafka", "a Kafka ACL has one of Kafka's operations, on a topic, a group, a transactional id or the cluster");
+}
+
 auto FindGrant(const Subject& subject, const SubjectGrant& grant) {
   return std::find_if(subject.grants().begin(), subject.grants().end(),
-                      [&grant](const SubjectGrant& other) { return other.deny() == grant.deny() && NeedOf(other) == NeedOf(grant); });
+                      [&grant](const SubjectGrant& other) { return KeyOf(other) == KeyOf(grant); });
 }
 
 auto FindKey(const Subject& user, const std::string& id) {
@@ -133,6 +153,12 @@ Status CheckCount(size_t count, size_t limit, const std::string& what) {
   return Status(Reason::kLimitExceeded, std::to_string(count) + " " + what + "; the limit is " + std::to_string(limit))
       .With("limit", limit)
       .With("value", count);
+}
+
+Status CheckBytes(const std::string& field, const std::string& bytes, size_t min, size_t max) {
+  if (min <= bytes.size() && bytes.size() <= max) return {};
+  return Invalid(field, field + " has " + std::to_string(bytes.size()) + " bytes; use " + (min == max ? "" : std::to_string(min) + " to ") +
+                            std::to_string(max));
 }
 
 Status CheckName(std::string_view name, const std::string& field) {
@@ -210,7 +236,7 @@ ChangeAccess ChangeOf(v1::CreateUserRequest request, const std::optional<Passwor
     Subject user;
     user.set_name(request.user());
     user.set_created_at_ms(context.now_ms);
-    if (password) *user.mutable_password() = *password;
+    FLOTILLA_RETURN_IF_ERROR(SetPassword(password, request.scram_credentials(), image, &user));
     FLOTILLA_RETURN_IF_ERROR(AddRoles(image, request.roles(), &user));
     return Records{RecordOf(std::move(user))};
   });
@@ -220,7 +246,7 @@ ChangeAccess ChangeOf(v1::UpdateUserRequest request, const std::optional<Passwor
   if (request.has_password()) request.set_password("");
   const Edit edit = [request, password](const Image& image, const Context&, Subject* user) {
     if (request.has_password()) user->clear_password();
-    if (password) *user->mutable_password() = *password;
+    FLOTILLA_RETURN_IF_ERROR(SetPassword(password, request.scram_credentials(), image, user));
     FLOTILLA_RETURN_IF_ERROR(RemoveRoles(request.old_roles(), user));
     return AddRoles(image, request.new_roles(), user);
   };
@@ -263,7 +289,7 @@ ChangeAccess ChangeOf(const v1::AddGrantsRequest& request) {
       const Result<SubjectGrant> grant = GrantOf(wanted);
       if (!grant.ok()) return grant.status();
       FLOTILLA_RETURN_IF_ERROR(CheckImpersonationGrant(wanted, image));
-      FLOTILLA_RETURN_IF_ERROR(CheckKindSupported(wanted.kind(), image));
+      FLOTILLA_RETURN_IF_ERROR(CheckGrantSupported(*grant, image));
       if (FindGrant(*subject, *grant) == subject->grants().end()) *subject->add_grants() = *grant;
     }
     return CheckGrantCount(subject->grants_size());
@@ -319,7 +345,9 @@ ChangeAccess AdminReset(const HashedKey& key) {
   }};
 }
 
-Status CheckKindSupported(v1::ResourceKind kind, const Image& image) {
+Status CheckGrantSupported(const SubjectGrant& grant, const Image& image) {
+  if (grant.kafka()) return metadata::CheckLevel("a Kafka ACL", feature::kKafkaAcls.level, image);
+  const auto kind = static_cast<v1::ResourceKind>(grant.kind());
   if (kind == v1::RESOURCE_KIND_QUEUE) return metadata::CheckLevel("a grant on a queue", feature::kQueues.level, image);
   if (kind != v1::RESOURCE_KIND_TRANSACTIONAL_ID) return {};
   return metadata::CheckLevel("a grant on a transactional id", feature::kTransactions.level, image);
@@ -332,6 +360,7 @@ Result<SubjectGrant> GrantOf(const v1::Grant& grant) {
   if (grant.kind() == v1::RESOURCE_KIND_UNSPECIFIED || !v1::ResourceKind_IsValid(grant.kind())) {
     return Invalid("kind", "a grant needs a kind of resource");
   }
+  FLOTILLA_RETURN_IF_ERROR(CheckKafkaOperation(grant));
   const std::string& name = grant.name();
   const bool cluster = grant.kind() == v1::RESOURCE_KIND_CLUSTER;
   if (cluster && !name.empty()) return Invalid("name", "the cluster has no name in a grant; leave out " + Quoted(name));
@@ -349,6 +378,7 @@ Result<SubjectGrant> GrantOf(const v1::Grant& grant) {
   kept.set_name(name);
   kept.set_prefix(grant.prefix() && !cluster);
   kept.set_deny(grant.deny());
+  kept.set_kafka(grant.kafka());
   return kept;
 }
 
@@ -359,6 +389,7 @@ v1::Grant DescribeGrant(const SubjectGrant& grant) {
   told.set_name(grant.name());
   told.set_prefix(grant.prefix());
   told.set_deny(grant.deny());
+  told.set_kafka(grant.kafka());
   return told;
 }
 
@@ -374,7 +405,7 @@ Status NoSuchUser(std::string_view name) {
   return Refuse(Refusal::kUserNotFound, "there is no user " + Quoted(name) + "; `flotilla user list` lists the users");
 }
 
-static_assert(static_cast<int>(Action::kImpersonate) == v1::ACTION_IMPERSONATE &&
+static_assert(static_cast<int>(Action::kClusterAction) == v1::ACTION_CLUSTER_ACTION &&
               static_cast<int>(Kind::kTransactionalId) == v1::RESOURCE_KIND_TRANSACTIONAL_ID &&
               static_cast<int>(Kind::kQueue) == v1::RESOURCE_KIND_QUEUE && static_cast<int>(Mode::kOn) == v1::AUTH_MODE_ON);
 

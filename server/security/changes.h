@@ -20,7 +20,7 @@ namespace flotilla::security {
 inline constexpr std::string_view kFirstAdministrator = "admin";
 
 metadata::ChangeAccess ChangeOf(const v1::UpdateAuthRequest& request, const std::string& caller);
-// `password`: the keys of the request's password, unless that is empty.
+// `password`: the keys of the request's password, unless that is empty. With SCRAM credentials: NewPasswordKeys, for its token key.
 metadata::ChangeAccess ChangeOf(v1::CreateUserRequest request, const std::optional<PasswordKeys>& password);
 metadata::ChangeAccess ChangeOf(v1::UpdateUserRequest request, const std::optional<PasswordKeys>& password);
 metadata::ChangeAccess ChangeOf(const v1::DeleteUserRequest& request);
@@ -34,8 +34,8 @@ metadata::ChangeAccess AdminReset(const HashedKey& key);
 
 // INVALID_ARGUMENT, LIMIT_EXCEEDED.
 Result<SubjectGrant> GrantOf(const v1::Grant& grant);
-// UNSUPPORTED below the kind's feature level: nodes that do not know a resource kind must never find it in the metadata log.
-Status CheckKindSupported(v1::ResourceKind kind, const metadata::Image& image);
+// UNSUPPORTED below the grant's feature level: nodes that would misread it must never find it in the metadata log.
+Status CheckGrantSupported(const SubjectGrant& grant, const metadata::Image& image);
 v1::Grant DescribeGrant(const SubjectGrant& grant);
 v1::Quota DescribeQuota(const Subject& subject);
 Status NoSuchUser(std::string_view name);
@@ -44,6 +44,8 @@ Status NoSuchUser(std::string_view name);
 
 // LIMIT_EXCEEDED.
 Status CheckCount(size_t count, size_t limit, const std::string& what);
+// INVALID_ARGUMENT: the size is out of range.
+Status CheckBytes(const std::string& field, const std::string& bytes, size_t min, size_t max);
 // INVALID_ARGUMENT: not the name of a user or role.
 Status CheckName(std::string_view name, const std::string& field);
 // Sets the limits that `quota` has. INVALID_ARGUMENT.

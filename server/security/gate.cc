@@ -94,7 +94,10 @@ class Gate::OpenCall final : public CallContext {
     if (ModeOf(*image) != Mode::kOff || rule_->Has(kStream) || rule_->Has(kOut)) {
       Result<std::set<Need>> needs = NeedsOf(*image, *rule_, request);
       if (!needs.ok()) return needs.status();
-      FLOTILLA_RETURN_IF_ERROR(Check(*image, {needs->begin(), needs->end()}));
+      // As in Kafka, a denied group is reported before its topics.
+      std::vector<Need> ordered(needs->begin(), needs->end());
+      std::ranges::stable_partition(ordered, [](const Need& need) { return need.kind == Kind::kGroup; });
+      FLOTILLA_RETURN_IF_ERROR(Check(*image, ordered));
       const MutexLock lock(mutex_);
       needs_ = *std::move(needs);
     } else {

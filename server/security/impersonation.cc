@@ -89,7 +89,9 @@ Status CheckGatewayClient(const metadata::Image& image, const GatewayClient& cli
 std::string KeyCredentialId(const metadata::record::HashedKey& key) { return "key:" + key.key_id(); }
 
 // Every new password gets a new salt.
-std::string PasswordCredentialId(const Subject& user) { return "password:" + ShortDigest(user.password().salt()); }
+std::string PasswordCredentialId(const Subject& user) {
+  return "password:" + ShortDigest(user.password().salt() + user.password().sha512().salt());
+}
 
 std::string CertificateCredentialId(const metadata::Image& image, const Subject& user) {
   std::string mapping = std::to_string(user.created_at_ms());

@@ -16,8 +16,19 @@ namespace {
 
 using metadata::Image;
 
-constexpr std::array<std::string_view, 9> kActionNames = {"",       "read",  "write", "describe",   "create",
-                                                          "delete", "alter", "admin", "impersonate"};
+constexpr std::array<std::string_view, 13> kActionNames = {"",
+                                                           "read",
+                                                           "write",
+                                                           "describe",
+                                                           "create",
+                                                           "delete",
+                                                           "alter",
+                                                           "admin",
+                                                           "impersonate",
+                                                           "describe_configs",
+                                                           "alter_configs",
+                                                           "idempotent_write",
+                                                           "cluster_action"};
 constexpr std::array<std::string_view, 8> kKindNames = {"", "topic", "group", "cluster", "user", "path", "transactional_id", "queue"};
 
 // How many dead-letter topics may lie between a topic and the sources that make it readable. It also ends a cycle.
@@ -35,13 +46,27 @@ bool Overlaps(const SubjectGrant& grant, const Need& need) {
   return Includes(grant, need) || (need.extent != Extent::kOne && grant.name().starts_with(need.name));
 }
 
-bool Applies(const SubjectGrant& grant, const Need& need) {
+bool CoversAction(const SubjectGrant& grant, const Need& need) {
   const auto action = static_cast<Action>(grant.action());
+  return action == need.action || action == Action::kAdmin || (need.action == Action::kDescribe && !grant.deny());
+}
+
+// The rules of Kafka's StandardAuthorizer.
+bool CoversOperation(const SubjectGrant& acl, const Need& need) {
+  const auto granted = static_cast<Action>(acl.action());
+  const Action needed = need.kafka.operation == Action::kNone ? need.action : need.kafka.operation;
+  if (needed == Action::kAdmin) return false;
+  if (granted == needed || granted == Action::kAdmin) return true;
+  if (acl.deny()) return false;
+  if (needed == Action::kDescribeConfigs) return granted == Action::kAlterConfigs;
+  return needed == Action::kDescribe &&
+         (granted == Action::kRead || granted == Action::kWrite || granted == Action::kDelete || granted == Action::kAlter);
+}
+
+bool Applies(const SubjectGrant& grant, const Need& need) {
   const auto kind = static_cast<Kind>(grant.kind());
-  if (action == Action::kAdmin && kind == Kind::kCluster) return true;
-  if (kind != need.kind) return false;
-  const bool implied = need.action == Action::kDescribe && !grant.deny();
-  if (action != need.action && action != Action::kAdmin && !implied) return false;
+  if (!grant.kafka() && static_cast<Action>(grant.action()) == Action::kAdmin && kind == Kind::kCluster) return true;
+  if (kind != need.kind || !(grant.kafka() ? CoversOperation(grant, need) : CoversAction(grant, need))) return false;
   // One denied resource fails a need for all resources; one allowed resource satisfies a need for some.
   const bool one_is_enough = grant.deny() != (need.extent == Extent::kSome);
   return one_is_enough ? Overlaps(grant, need) : Includes(grant, need);
@@ -50,14 +75,17 @@ bool Applies(const SubjectGrant& grant, const Need& need) {
 // Which allowing grants count. Every denial counts.
 enum class Allowing : uint8_t { kAnyGrant, kExactName };
 
-// A denial is final. Otherwise the first allowing grant decides.
+// Whether a denial of Flotilla's own decided. Nothing overrides it.
+bool IsFinal(const Verdict& verdict) { return verdict.grant != nullptr && verdict.grant->deny() && !verdict.grant->kafka(); }
+
+// A denial overrides what allows. Otherwise the first allowing grant decides.
 void Consult(const Subject* subject, const Need& need, Allowing allowing, Verdict* verdict) {
-  if (subject == nullptr || (verdict->grant != nullptr && verdict->grant->deny())) return;
+  if (subject == nullptr || IsFinal(*verdict)) return;
   for (const SubjectGrant& grant : subject->grants()) {
     if ((verdict->grant != nullptr && !grant.deny()) || !Applies(grant, need)) continue;
     if (allowing == Allowing::kExactName && !grant.deny() && (grant.prefix() || grant.name() != need.name)) continue;
     *verdict = {.allowed = !grant.deny(), .subject = subject, .grant = &grant};
-    if (grant.deny()) return;
+    if (IsFinal(*verdict)) return;
   }
 }
 
@@ -150,6 +178,7 @@ bool MaySeeDenial(const Image& image, std::string_view caller, const SubjectGran
   if (caller.empty() || ModeOf(image) != Mode::kOn || denial.name().empty() || IsAdministrator(image, caller)) return true;
   Need describe = NeedOf(denial);
   describe.action = Action::kDescribe;
+  describe.kafka = {};
   return Judge(image, caller, describe).allowed;
 }
 
@@ -189,7 +218,10 @@ Verdict Judge(const Image& image, std::string_view user, const Need& need) {
   const Subject* own = FindUser(image, user);
   if (own == nullptr) return {};
   if (const metadata::Topic* topic = DeadLetterTopicOf(image, need)) return JudgeDeadLetterTopic(image, *own, need, *topic);
-  return JudgeByGrants(image, *own, need, Allowing::kAnyGrant);
+  const Verdict verdict = JudgeByGrants(image, *own, need, Allowing::kAnyGrant);
+  if (verdict.allowed || IsFinal(verdict) || need.kafka.on_cluster == Action::kNone) return verdict;
+  const Verdict on_cluster = JudgeByGrants(image, *own, {.kafka = {.operation = need.kafka.on_cluster}}, Allowing::kAnyGrant);
+  return on_cluster.allowed ? on_cluster : verdict;
 }
 
 Status Permit(const Image& image, std::string_view user, const Need& need) {
@@ -207,7 +239,8 @@ Status Permit(const Image& image, std::string_view user, const Need& need) {
 
 bool Sees(const Image& image, std::string_view user, Kind kind, std::string_view name) {
   if (user.empty() || ModeOf(image) != Mode::kOn) return true;
-  return Judge(image, user, {.action = Action::kDescribe, .kind = kind, .name = std::string(name)}).allowed;
+  const KafkaNeed kafka{.on_cluster = kind == Kind::kUser ? Action::kDescribe : Action::kNone};
+  return Judge(image, user, {.action = Action::kDescribe, .kind = kind, .name = std::string(name), .kafka = kafka}).allowed;
 }
 
 bool Sees(const Image& image, std::string_view user, const metadata::Topic& topic) {
@@ -240,11 +273,11 @@ std::vector<const SubjectGrant*> VisibleGrantsOf(const Image& image, std::string
   std::erase(subjects, nullptr);
 
   std::vector<const SubjectGrant*> grants;
-  std::set<std::pair<Need, bool>> listed;
+  std::set<std::tuple<Need, bool, bool>> listed;
   for (const Subject* subject : subjects) {
     for (const SubjectGrant& grant : subject->grants()) {
       if (grant.deny() && !MaySeeDenial(image, user, grant)) continue;
-      if (listed.emplace(NeedOf(grant), grant.deny()).second) grants.push_back(&grant);
+      if (listed.insert(KeyOf(grant)).second) grants.push_back(&grant);
     }
   }
   return grants;
@@ -289,14 +322,24 @@ std::vector<Need> NeedsOfDeleted(const Image& image, Action action, const NamedT
 }
 
 Need NeedOf(const SubjectGrant& grant) {
-  return {.action = static_cast<Action>(grant.action()),
-          .kind = static_cast<Kind>(grant.kind()),
-          .name = grant.name(),
-          .extent = grant.prefix() ? Extent::kAll : Extent::kOne};
+  const auto action = static_cast<Action>(grant.action());
+  Need need{.action = action,
+            .kind = static_cast<Kind>(grant.kind()),
+            .name = grant.name(),
+            .extent = grant.prefix() ? Extent::kAll : Extent::kOne};
+  if (action > Action::kImpersonate) need.kafka.operation = action;
+  if (action == Action::kDescribeConfigs) need.action = Action::kDescribe;
+  if (action == Action::kAlterConfigs) need.action = Action::kAlter;
+  if (action == Action::kCreate && need.kind == Kind::kTopic && !grant.kafka()) need.kafka.on_cluster = Action::kCreate;
+  return need;
 }
 
+std::tuple<Need, bool, bool> KeyOf(const SubjectGrant& grant) { return {NeedOf(grant), grant.deny(), grant.kafka()}; }
+
 std::string Describe(const Need& need) {
-  return (need.action == Action::kAdmin ? "administer" : NameOf(need.action)) + " " + ResourceText(need);
+  if (need.action == Action::kAdmin) return "administer " + ResourceText(need);
+  const bool configs = need.kafka.operation == Action::kDescribeConfigs || need.kafka.operation == Action::kAlterConfigs;
+  return NameOf(need.action) + (configs ? " the settings of " : " ") + ResourceText(need);
 }
 
 std::string Explain(const Image& image, std::string_view user, const Need& need, std::string_view caller) {
@@ -315,6 +358,12 @@ std::string Explain(const Image& image, std::string_view user, const Need& need,
     // A denial that changes nothing is not mentioned: its name could be found by trying prefixes.
     const bool decides = HasAllowingGrant(image, *FindUser(image, user), need);
     return head + (decides ? "a denial forbids it; an administrator can see which one" : kNoGrant);
+  }
+  if (verdict.grant->kafka()) {
+    return head + "a Kafka ACL " + (verdict.allowed ? "allows " : "forbids ") + Quoted(verdict.subject->name()) + " the operation " +
+           (verdict.grant->action() == static_cast<uint32_t>(Action::kAdmin) ? "all"
+                                                                             : NameOf(static_cast<Action>(verdict.grant->action()))) +
+           " on " + ResourceText(NeedOf(*verdict.grant));
   }
   return head + "a grant " + (verdict.allowed ? "allows " : "forbids ") + Quoted(verdict.subject->name()) + " to " +
          Describe(NeedOf(*verdict.grant));

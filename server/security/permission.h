@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
+#include <tuple>
 #include <vector>
 
 #include "server/metadata/image.h"
@@ -36,6 +37,15 @@ enum class Extent : uint8_t {
   kSome,  // at least one that begins with it
 };
 
+// Which of Kafka's ACLs satisfy a need, where Kafka asks for something else than Flotilla.
+struct KafkaNeed {
+  // The operation on the same resource. kNone: the need's action. kAdmin: no ACL on the resource allows or denies the need.
+  Action operation = Action::kNone;
+  // An operation on the cluster that is enough by itself, unless one of Flotilla's own grants denies the need.
+  Action on_cluster = Action::kNone;
+  auto operator<=>(const KafkaNeed&) const = default;
+};
+
 struct Need {
   Action action = Action::kAdmin;
   Kind kind = Kind::kCluster;
@@ -43,6 +53,7 @@ struct Need {
   Extent extent = Extent::kOne;
   // The request named the topic by this id, so a denial must not reveal its name.
   std::string topic_id = {};
+  KafkaNeed kafka = {};
   auto operator<=>(const Need&) const = default;
 };
 
@@ -89,6 +100,8 @@ std::vector<Need> NeedsOf(const metadata::Image& image, Action action, const Nam
 std::vector<Need> NeedsOfDeleted(const metadata::Image& image, Action action, const NamedTopic& topic);
 
 Need NeedOf(const SubjectGrant& grant);
+// Equal for grants that have the same meaning.
+std::tuple<Need, bool, bool> KeyOf(const SubjectGrant& grant);
 // `read topic "orders"`, `describe all groups`.
 std::string Describe(const Need& need);
 // Why the user may or may not, in one sentence. It names a denied resource only if `caller` is an administrator or may describe it.

@@ -29,6 +29,8 @@ constexpr Action kCreate = Action::kCreate;
 constexpr Action kDelete = Action::kDelete;
 constexpr Action kAlter = Action::kAlter;
 constexpr Action kAdmin = Action::kAdmin;
+constexpr Action kDescribeConfigs = Action::kDescribeConfigs;
+constexpr Action kAlterConfigs = Action::kAlterConfigs;
 constexpr Absent kIfAny = Absent::kNothing;
 
 constexpr Term Cluster(Action action) { return {action}; }
@@ -48,7 +50,7 @@ constexpr Term ReadIfDeadLettersOfChanges(std::string_view field) { return {kRea
 constexpr Term TransactionalId(Action action, Absent absent = Absent::kAll) {
   return {action, Kind::kTransactionalId, "transactional_id", absent};
 }
-constexpr Term User(Action action) { return {action, Kind::kUser, "user"}; }
+constexpr Term User(Action action, Absent absent = Absent::kAll) { return {action, Kind::kUser, "user", absent}; }
 constexpr Term Path(Action action, std::string_view field, Absent absent = Absent::kAll, Form form = Form::kName) {
   return {action, Kind::kPath, field, absent, form};
 }
@@ -70,7 +72,7 @@ constexpr Rule kRules[] = {
     {"LoginService/LoginScram", kSecret | kUnthrottled, {kGateway}},
     {"LoginService/GetIdentity", kIdentity | kUnthrottled},
 
-    {"ProduceService/InitProducer", 0, {Topic(kWrite, "topic", Absent::kSome)}},
+    {"ProduceService/InitProducer", 0, {Topic(kWrite, "topic", Absent::kSome).OrOnCluster(Action::kIdempotentWrite)}},
     {"ProduceService/Produce", kIn, {Topic(kWrite)}},
     {"ProduceService/ProduceStream", kIn | kStream, {Topic(kWrite, "request.topic")}},
 
@@ -93,7 +95,7 @@ constexpr Rule kRules[] = {
     {"GroupService/GetGroup", 0, {Group(kDescribe)}},
     {"GroupService/ListGroups"},
     {"GroupService/GetOffsets", kUnthrottled, {Group(kDescribe), Topic(kDescribe, "topic", kIfAny)}},
-    {"GroupService/DeleteOffsets", kChange, {Group(kAlter), Topic(kDescribe)}},
+    {"GroupService/DeleteOffsets", kChange, {Group(kAlter).InKafka(kDelete), Topic(kDescribe).InKafka(kRead)}},
     {"GroupService/ResetOffsets", kChange, {Group(kAlter), Topic(kDescribe, "topic", kIfAny)}},
     {"GroupService/DeleteGroup", kChange, {Group(kDelete)}},
 
@@ -126,9 +128,9 @@ constexpr Rule kRules[] = {
     {"TransactionService/GetTransaction", kUnthrottled, {TransactionalId(kDescribe, kIfAny)}},
     {"TransactionService/ListTransactions", 0, {Topic(kDescribe, "topic", kIfAny)}},
     {"TransactionService/AbortTransaction", kChange, {TransactionalId(kAlter, Absent::kCluster)}},
-    {"TransactionService/DescribeProducers", 0, {Topic(kDescribe, "partition.topic")}},
+    {"TransactionService/DescribeProducers", 0, {Topic(kDescribe, "partition.topic").InKafka(kRead)}},
 
-    {"AdminService/CreateTopic", kChange, {Topic(kCreate), ReadIfDeadLettersOfChanges("topic")}},
+    {"AdminService/CreateTopic", kChange, {Topic(kCreate).OrOnCluster(kCreate), ReadIfDeadLettersOfChanges("topic")}},
     {"AdminService/GetTopic", kUnthrottled, {Topic(kDescribe)}},
     {"AdminService/ListTopics"},
     {"AdminService/DeleteTopic", kChange, {Topic(kDelete)}},
@@ -143,11 +145,11 @@ constexpr Rule kRules[] = {
     {"AdminService/RebuildReplica", kChange, {Cluster(kAlter), Topic(kDescribe, "partition.topic")}},
     {"AdminService/UnsafeRecoverPartition", kChange, {Cluster(kAdmin)}},
     {"AdminService/CancelMove", kChange, {Cluster(kAlter), Topic(kDescribe, "partition.topic")}},
-    {"AdminService/ListMoves", 0, {Cluster(kDescribe), kAllTopics}},
-    {"AdminService/GetConfig", kUnthrottled, {Topic(kDescribe, "resource.topic", Absent::kCluster)}},
+    {"AdminService/ListMoves", 0, {Cluster(kDescribe), kAllTopics.OrOnCluster(kDescribe)}},
+    {"AdminService/GetConfig", kUnthrottled, {Topic(kDescribe, "resource.topic", Absent::kCluster).InKafka(kDescribeConfigs)}},
     {"AdminService/UpdateConfig",
      kChange,
-     {Topic(kAlter, "resource.topic", Absent::kCluster), ReadIfDeadLettersOfChanges("resource.topic")}},
+     {Topic(kAlter, "resource.topic", Absent::kCluster).InKafka(kAlterConfigs), ReadIfDeadLettersOfChanges("resource.topic")}},
 
     {"ClusterService/InitCluster", kChange, {Cluster(kAdmin)}},
     {"ClusterService/GetServerInfo", kUnthrottled | kForNodes},
@@ -199,18 +201,20 @@ constexpr Rule kRules[] = {
 
     {"SecurityService/GetAuth", kUnthrottled, {Cluster(kAdmin)}},
     {"SecurityService/UpdateAuth", kChange | kUnthrottled, {Cluster(kAdmin)}},
-    {"SecurityService/CreateUser", kChange | kUnthrottled, {User(kCreate), AdminIfAny("roles")}},
-    {"SecurityService/UpdateUser", kChange | kUnthrottled, {User(kAlter), AdminIfAny("new_roles"), AdminIfAny("old_roles")}},
+    {"SecurityService/CreateUser", kChange | kUnthrottled, {User(kCreate).OrOnCluster(kAlter), AdminIfAny("roles")}},
+    {"SecurityService/UpdateUser",
+     kChange | kUnthrottled,
+     {User(kAlter).OrOnCluster(kAlter), AdminIfAny("new_roles"), AdminIfAny("old_roles")}},
     {"SecurityService/DeleteUser", kChange | kUnthrottled, {User(kDelete)}},
     {"SecurityService/ListUsers", kUnthrottled},
     {"SecurityService/CreateApiKey", kChange | kSecret | kUnthrottled, {User(kAlter)}},
     {"SecurityService/DeleteApiKey", kChange | kUnthrottled, {User(kAlter)}},
-    {"SecurityService/AddGrants", kChange | kUnthrottled, {Cluster(kAdmin)}},
-    {"SecurityService/RemoveGrants", kChange | kUnthrottled, {Cluster(kAdmin)}},
-    {"SecurityService/ListGrants", kUnthrottled, {Cluster(kAdmin)}},
-    {"SecurityService/CheckAccess", kUnthrottled, {User(kDescribe)}},
-    {"SecurityService/SetQuota", kChange | kUnthrottled, {Cluster(kAdmin)}},
-    {"SecurityService/ListQuotas", kUnthrottled, {Cluster(kAdmin)}},
+    {"SecurityService/AddGrants", kChange | kUnthrottled, {Cluster(kAdmin).OrOnCluster(kAlter)}},
+    {"SecurityService/RemoveGrants", kChange | kUnthrottled, {Cluster(kAdmin).OrOnCluster(kAlter)}},
+    {"SecurityService/ListGrants", kUnthrottled, {Cluster(kAdmin).OrOnCluster(kDescribe)}},
+    {"SecurityService/CheckAccess", kUnthrottled, {User(kDescribe, kIfAny)}},
+    {"SecurityService/SetQuota", kChange | kUnthrottled, {Cluster(kAdmin).OrOnCluster(kAlterConfigs)}},
+    {"SecurityService/ListQuotas", kUnthrottled, {Cluster(kAdmin).OrOnCluster(kDescribeConfigs)}},
     {"SecurityService/ListAuditEvents", kUnthrottled, {Cluster(kAdmin)}},
     {"SecurityService/GetTopicUsage", 0, {Topic(kDescribe)}},
     // Its handler audits it, and only if it returns subjects.
@@ -238,6 +242,18 @@ void KeepOnlyNames(v1::ImportAccessRequest* request) {
     subject.Clear();
     subject.set_subject(std::move(name));
   }
+}
+
+// Returns whether there were any.
+template <typename Request>
+bool HideScramSecrets(Message* message) {
+  auto* request = dynamic_cast<Request*>(message);
+  if (request == nullptr) return false;
+  for (v1::ScramCredential& credential : *request->mutable_scram_credentials()) {
+    credential.clear_salt();
+    if (!credential.salted_password().empty()) credential.set_salted_password("(secret)");
+  }
+  return !request->scram_credentials().empty();
 }
 
 void DropJobs(v1::ImportQueueRequest* request) {
@@ -304,6 +320,7 @@ class TermReader {
   }
   void Add(Need need) {
     found_ = true;
+    need.kafka = term_.kafka;
     needs_.insert(std::move(need));
   }
 
@@ -348,6 +365,7 @@ RequestText TextOf(const Rule& rule, std::string_view request) {
                    .had_password = password != nullptr && !fields.GetString(*message, password).empty(),
                    .validate_only = validate_only != nullptr && fields.GetBool(*message, validate_only)};
   if (told.had_password) fields.SetString(message.get(), password, "(secret)");
+  told.had_password |= HideScramSecrets<v1::CreateUserRequest>(message.get()) || HideScramSecrets<v1::UpdateUserRequest>(message.get());
   if (auto* access = dynamic_cast<v1::ImportAccessRequest*>(message.get())) KeepOnlyNames(access);
   if (auto* queue = dynamic_cast<v1::ImportQueueRequest*>(message.get())) DropJobs(queue);
   message->DiscardUnknownFields();

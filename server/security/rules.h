@@ -48,6 +48,12 @@ struct Term {
   std::string_view field = {};
   Absent absent = Absent::kAll;
   Form form = Form::kName;
+  KafkaNeed kafka = {};
+
+  // Kafka asks for this operation on the resource.
+  constexpr Term InKafka(Action operation) const { return {action, kind, field, absent, form, {.operation = operation}}; }
+  // In Kafka, this operation on the cluster is enough.
+  constexpr Term OrOnCluster(Action operation) const { return {action, kind, field, absent, form, {.on_cluster = operation}}; }
 };
 
 struct Rule {

@@ -19,7 +19,6 @@ constexpr size_t kNonceSeedBytes = kNonceRandomBytes + sizeof(uint64_t);
 constexpr size_t kNonceSignatureBytes = 24;
 static_assert(kNonceSeedBytes % 3 == 0 && kNonceSignatureBytes % 3 == 0, "the nonce has no padding");
 constexpr size_t kNonceSeedDigits = kNonceSeedBytes / 3 * 4;
-constexpr size_t kProofBytes = 32;
 
 Status InvalidScram(const std::string& field, const std::string& problem) {
   return Status(Reason::kInvalidArgument, "the SCRAM message " + field + " " + problem).With("field", field);
@@ -72,7 +71,7 @@ Result<ClientFirst> ParseClientFirst(std::string_view message) {
                      .nonce = std::string(*nonce)};
 }
 
-Result<ClientFinal> ParseClientFinal(std::string_view message) {
+Result<ClientFinal> ParseClientFinal(std::string_view message, tls::Hash hash) {
   const std::string field = "client_final";
   if (message.size() > limits::kScramMessageBytesMax) return ScramTooLong(field);
   constexpr std::string_view kProofPrefix = ",p=";
@@ -84,7 +83,8 @@ Result<ClientFinal> ParseClientFinal(std::string_view message) {
   std::optional<std::string> channel_binding = FromBase64(*binding);
   std::optional<std::string> proof = FromBase64(message.substr(without_proof.size() + kProofPrefix.size()));
   if (!channel_binding) return InvalidScram(field, "has a channel binding that is not base64");
-  if (!proof || proof->size() != kProofBytes) return InvalidScram(field, "has a proof that is not a SHA-256 digest in base64");
+  if (!proof || proof->size() != tls::DigestBytes(hash))
+    return InvalidScram(field, "has a proof that is not the mechanism's digest in base64");
   return ClientFinal{.without_proof = std::string(without_proof),
                      .channel_binding = *std::move(channel_binding),
                      .nonce = std::string(*nonce),
@@ -100,18 +100,21 @@ std::string DecoySecret(const metadata::Image& image) {
   return oldest == nullptr ? std::string() : tls::HmacSha256(oldest->password().token_key(), "SCRAM decoy");
 }
 
-PasswordKeys ScramKeysOf(const metadata::Image& image, std::string_view user, std::string_view decoy_secret) {
+PasswordKeys ScramKeysOf(const metadata::Image& image, std::string_view user, std::string_view decoy_secret, tls::Hash hash) {
   // The decoy is always derived, so that the response time does not reveal whether the user exists. It has no StoredKey.
   const std::string user_secret = tls::HmacSha256(decoy_secret, user);
   PasswordKeys decoy = NewPasswordKeys(
       [&user_secret, calls = 0](size_t count) mutable { return tls::HmacSha256(user_secret, std::to_string(calls++)).substr(0, count); });
   const Subject* found = FindUser(image, user);
-  if (found != nullptr && found->has_password()) return found->password();
-  return decoy;
+  const PasswordKeys* own = found == nullptr ? nullptr : KeysFor(hash, found->password());
+  if (own == nullptr) return decoy;
+  PasswordKeys keys = *own;
+  keys.set_token_key(found->password().token_key());
+  return keys;
 }
 
-ScramExchange::ScramExchange(ClientFirst first, PasswordKeys keys, std::string client_address)
-    : first_(std::move(first)), keys_(std::move(keys)), client_address_(std::move(client_address)) {}
+ScramExchange::ScramExchange(ClientFirst first, PasswordKeys keys, std::string client_address, tls::Hash hash)
+    : first_(std::move(first)), keys_(std::move(keys)), client_address_(std::move(client_address)), hash_(hash) {}
 
 std::string ScramExchange::ServerFirst(int64_t now_ms, const SecretSource& source) const {
   std::string seed = source(kNonceRandomBytes);
@@ -135,9 +138,9 @@ Result<std::string> ScramExchange::ServerFinal(std::string_view server_first, co
     return Refuse(Refusal::kUnauthenticated, "a SCRAM proof of another exchange");
   }
   const std::string auth_message = first_.bare + "," + std::string(server_first) + "," + last.without_proof;
-  const std::string client_key = ClientKeyOf(last.proof, tls::HmacSha256(keys_.stored_key(), auth_message));
-  if (!tls::SameSecret(tls::Sha256(client_key), keys_.stored_key())) return Refuse(Refusal::kUnauthenticated, "a wrong password");
-  return "v=" + ToBase64(tls::HmacSha256(keys_.server_key(), auth_message));
+  const std::string client_key = ClientKeyOf(last.proof, tls::Hmac(hash_, keys_.stored_key(), auth_message));
+  if (!tls::SameSecret(tls::Digest(hash_, client_key), keys_.stored_key())) return Refuse(Refusal::kUnauthenticated, "a wrong password");
+  return "v=" + ToBase64(tls::Hmac(hash_, keys_.server_key(), auth_message));
 }
 
 std::string ScramExchange::NonceFor(const std::string& seed) const {

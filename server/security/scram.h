@@ -1,4 +1,4 @@
-// The server side of SCRAM-SHA-256 (RFC 5802 and RFC 7677), without channel binding. Pure.
+// The server side of SCRAM-SHA-256 and SCRAM-SHA-512 (RFC 5802 and RFC 7677), without channel binding. Pure.
 //
 //   const Result<ClientFirst> first = ParseClientFirst(message);
 //   const ScramExchange exchange(*first, ScramKeysOf(image, first->user, DecoySecret(image)), client_address);
@@ -37,17 +37,18 @@ struct ClientFinal {
   std::string proof;
 };
 // INVALID_ARGUMENT.
-Result<ClientFinal> ParseClientFinal(std::string_view message);
+Result<ClientFinal> ParseClientFinal(std::string_view message, tls::Hash hash = tls::Hash::kSha256);
 
 // A secret that is the same at every node. It changes with the password of the oldest user that has one. Scans all users.
 std::string DecoySecret(const metadata::Image& image);
-// The keys of the user's password. An unknown user, or one without a password, gets decoy keys: its salt looks real and does not change
-// between logins, and no password matches.
-PasswordKeys ScramKeysOf(const metadata::Image& image, std::string_view user, std::string_view decoy_secret);
+// The keys of the user's password. An unknown user, or one without a password for the mechanism, gets decoy keys: its salt looks real and
+// does not change between logins, and no password matches.
+PasswordKeys ScramKeysOf(const metadata::Image& image, std::string_view user, std::string_view decoy_secret,
+                         tls::Hash hash = tls::Hash::kSha256);
 
 class ScramExchange {
  public:
-  ScramExchange(ClientFirst first, PasswordKeys keys, std::string client_address);
+  ScramExchange(ClientFirst first, PasswordKeys keys, std::string client_address, tls::Hash hash = tls::Hash::kSha256);
 
   std::string ServerFirst(int64_t now_ms, const SecretSource& source) const;
   // Verifies the client's proof. UNAUTHENTICATED, with a message for the audit log that the client must not see.
@@ -61,6 +62,7 @@ class ScramExchange {
   const ClientFirst first_;
   const PasswordKeys keys_;
   const std::string client_address_;
+  const tls::Hash hash_;
 };
 
 }  // namespace flotilla::security

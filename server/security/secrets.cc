@@ -35,6 +35,12 @@ std::string Hex(uint64_t number) {
   return text;
 }
 
+PasswordKeys DeriveKeysFor(tls::Hash hash, std::string_view password, const PasswordKeys& keys) {
+  return WithSaltedPassword(hash, tls::StretchPassword(hash, password, keys.salt(), keys.iterations()), keys);
+}
+
+bool HasOnlySha512(const PasswordKeys& keys) { return keys.stored_key().empty() && keys.has_sha512(); }
+
 }  // namespace
 
 Status CheckPassword(std::string_view password) {
@@ -52,12 +58,39 @@ PasswordKeys NewPasswordKeys(const SecretSource& source) {
   return keys;
 }
 
-// RFC 5802, section 3.
 PasswordKeys DeriveKeys(std::string_view password, PasswordKeys keys) {
-  const std::string salted = tls::StretchPassword(password, keys.salt(), keys.iterations());
-  keys.set_stored_key(tls::Sha256(tls::HmacSha256(salted, "Client Key")));
-  keys.set_server_key(tls::HmacSha256(salted, "Server Key"));
+  for (const tls::Hash hash : {tls::Hash::kSha256, tls::Hash::kSha512}) SetKeysFor(hash, DeriveKeysFor(hash, password, keys), &keys);
   return keys;
+}
+
+// RFC 5802, section 3.
+PasswordKeys WithSaltedPassword(tls::Hash hash, std::string_view salted_password, PasswordKeys keys) {
+  keys.set_stored_key(tls::Digest(hash, tls::Hmac(hash, salted_password, "Client Key")));
+  keys.set_server_key(tls::Hmac(hash, salted_password, "Server Key"));
+  return keys;
+}
+
+const PasswordKeys* KeysFor(tls::Hash hash, const PasswordKeys& password) {
+  const PasswordKeys& keys = hash == tls::Hash::kSha256 ? password : password.sha512();
+  return keys.stored_key().empty() ? nullptr : &keys;
+}
+
+void SetKeysFor(tls::Hash hash, const PasswordKeys& keys, PasswordKeys* password) {
+  PasswordKeys& own = hash == tls::Hash::kSha256 ? *password : *password->mutable_sha512();
+  own.set_salt(keys.salt());
+  own.set_iterations(keys.iterations());
+  own.set_stored_key(keys.stored_key());
+  own.set_server_key(keys.server_key());
+  if (password->sha512().stored_key().empty()) password->clear_sha512();
+}
+
+std::string DeriveStoredKey(std::string_view password, const PasswordKeys& keys) {
+  if (HasOnlySha512(keys)) return DeriveKeysFor(tls::Hash::kSha512, password, keys.sha512()).stored_key();
+  return DeriveKeysFor(tls::Hash::kSha256, password, keys).stored_key();
+}
+
+bool HasStoredKey(const PasswordKeys& keys, std::string_view stored_key) {
+  return tls::SameSecret(HasOnlySha512(keys) ? keys.sha512().stored_key() : keys.stored_key(), stored_key);
 }
 
 NewKey MakeKey(std::string_view user, const SecretSource& source) {

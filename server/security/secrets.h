@@ -14,6 +14,7 @@
 #include <string_view>
 
 #include "server/metadata/records.h"
+#include "storage/tls/digests.h"
 
 namespace flotilla::security {
 
@@ -27,8 +28,18 @@ using SecretSource = std::function<std::string(size_t count)>;
 Status CheckPassword(std::string_view password);
 // The random parts of a new password.
 PasswordKeys NewPasswordKeys(const SecretSource& source);
-// `keys` with the StoredKey and ServerKey of `password`. Slow.
+// `keys` with the StoredKey and ServerKey of `password`, for both mechanisms. Slow.
 PasswordKeys DeriveKeys(std::string_view password, PasswordKeys keys);
+// `keys` with the StoredKey and ServerKey of a SaltedPassword.
+PasswordKeys WithSaltedPassword(tls::Hash hash, std::string_view salted_password, PasswordKeys keys);
+// The keys of one mechanism. Null: the password is not set for it.
+const PasswordKeys* KeysFor(tls::Hash hash, const PasswordKeys& password);
+// Replaces the keys of one mechanism. Empty `keys` delete them.
+void SetKeysFor(tls::Hash hash, const PasswordKeys& keys, PasswordKeys* password);
+
+// A password in plain text is verified by SCRAM-SHA-256, or by SCRAM-SHA-512 if there are no other keys. The first step is slow.
+std::string DeriveStoredKey(std::string_view password, const PasswordKeys& keys);
+bool HasStoredKey(const PasswordKeys& keys, std::string_view stored_key);
 
 struct NewKey {
   std::string text;

@@ -5,32 +5,32 @@
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
 #include <openssl/rand.h>
-#include <openssl/sha.h>
 
 namespace flotilla::tls {
 namespace {
 
 const unsigned char* In(std::string_view bytes) { return reinterpret_cast<const unsigned char*>(bytes.empty() ? "" : bytes.data()); }
 unsigned char* Out(std::string& bytes) { return reinterpret_cast<unsigned char*>(bytes.data()); }
+const EVP_MD* AlgorithmOf(Hash hash) { return hash == Hash::kSha256 ? EVP_sha256() : EVP_sha512(); }
 
 }  // namespace
 
-std::string Sha256(std::string_view bytes) {
-  std::string hash(SHA256_DIGEST_LENGTH, '\0');
-  CHECK(SHA256(In(bytes), bytes.size(), Out(hash)) != nullptr);
-  return hash;
+std::string Digest(Hash hash, std::string_view bytes) {
+  std::string digest(DigestBytes(hash), '\0');
+  CHECK_EQ(EVP_Digest(In(bytes), bytes.size(), Out(digest), nullptr, AlgorithmOf(hash), nullptr), 1);
+  return digest;
 }
 
-std::string HmacSha256(std::string_view key, std::string_view bytes) {
-  std::string mac(SHA256_DIGEST_LENGTH, '\0');
-  CHECK(HMAC(EVP_sha256(), In(key), static_cast<int>(key.size()), In(bytes), bytes.size(), Out(mac), nullptr) != nullptr);
+std::string Hmac(Hash hash, std::string_view key, std::string_view bytes) {
+  std::string mac(DigestBytes(hash), '\0');
+  CHECK(HMAC(AlgorithmOf(hash), In(key), static_cast<int>(key.size()), In(bytes), bytes.size(), Out(mac), nullptr) != nullptr);
   return mac;
 }
 
-std::string StretchPassword(std::string_view password, std::string_view salt, uint32_t iterations) {
-  std::string key(SHA256_DIGEST_LENGTH, '\0');
+std::string StretchPassword(Hash hash, std::string_view password, std::string_view salt, uint32_t iterations) {
+  std::string key(DigestBytes(hash), '\0');
   CHECK_EQ(PKCS5_PBKDF2_HMAC(password.data(), static_cast<int>(password.size()), In(salt), static_cast<int>(salt.size()),
-                             static_cast<int>(iterations), EVP_sha256(), static_cast<int>(key.size()), Out(key)),
+                             static_cast<int>(iterations), AlgorithmOf(hash), static_cast<int>(key.size()), Out(key)),
            1);
   return key;
 }

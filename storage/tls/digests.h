@@ -8,10 +8,15 @@
 
 namespace flotilla::tls {
 
-std::string Sha256(std::string_view bytes);
-std::string HmacSha256(std::string_view key, std::string_view bytes);
-// PBKDF2 with HMAC-SHA-256, 32 bytes. Slow on purpose: about a millisecond for each thousand iterations.
-std::string StretchPassword(std::string_view password, std::string_view salt, uint32_t iterations);
+enum class Hash : uint8_t { kSha256, kSha512 };
+constexpr size_t DigestBytes(Hash hash) { return hash == Hash::kSha256 ? 32 : 64; }
+
+std::string Digest(Hash hash, std::string_view bytes);
+std::string Hmac(Hash hash, std::string_view key, std::string_view bytes);
+inline std::string Sha256(std::string_view bytes) { return Digest(Hash::kSha256, bytes); }
+inline std::string HmacSha256(std::string_view key, std::string_view bytes) { return Hmac(Hash::kSha256, key, bytes); }
+// PBKDF2, of the size of one digest. Slow on purpose: about a millisecond for each thousand iterations.
+std::string StretchPassword(Hash hash, std::string_view password, std::string_view salt, uint32_t iterations);
 // Constant-time comparison.
 bool SameSecret(std::string_view a, std::string_view b);
 // Cryptographically secure random bytes.

@@ -1203,7 +1203,10 @@ type GroupOffset struct {
 	Epoch int64 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	// The client's data, stored with the committed offset by CommitOffsets and returned by GetOffsets. Any commit or reset
 	// replaces it. At most 4,096 bytes, and 512 KiB in a group. Default: empty. Level 6. Errors: LIMIT_EXCEEDED.
-	Metadata      []byte `protobuf:"bytes,5,opt,name=metadata,proto3" json:"metadata,omitempty"`
+	Metadata []byte `protobuf:"bytes,5,opt,name=metadata,proto3" json:"metadata,omitempty"`
+	// The leader epoch of the last consumed record, by which a Kafka client detects a truncation. It is stored like
+	// `metadata`, from feature level 9 on. Absent: none.
+	LeaderEpoch   *int32 `protobuf:"varint,6,opt,name=leader_epoch,json=leaderEpoch,proto3,oneof" json:"leader_epoch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1273,6 +1276,13 @@ func (x *GroupOffset) GetMetadata() []byte {
 	return nil
 }
 
+func (x *GroupOffset) GetLeaderEpoch() int32 {
+	if x != nil && x.LeaderEpoch != nil {
+		return *x.LeaderEpoch
+	}
+	return 0
+}
+
 // The offsets are committed.
 type CommitOffsetsResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1316,9 +1326,11 @@ type GetOffsetsRequest struct {
 	// The group. Required.
 	Group string `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
 	// Only in this topic. Default: in all.
-	Topic         *TopicRef `protobuf:"bytes,2,opt,name=topic,proto3" json:"topic,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Topic *TopicRef `protobuf:"bytes,2,opt,name=topic,proto3" json:"topic,omitempty"`
+	// Also returns GroupOffset.leader_epoch, which has no meaning in another cluster. Default: it is left out.
+	WithLeaderEpochs bool `protobuf:"varint,3,opt,name=with_leader_epochs,json=withLeaderEpochs,proto3" json:"with_leader_epochs,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *GetOffsetsRequest) Reset() {
@@ -1363,6 +1375,13 @@ func (x *GetOffsetsRequest) GetTopic() *TopicRef {
 		return x.Topic
 	}
 	return nil
+}
+
+func (x *GetOffsetsRequest) GetWithLeaderEpochs() bool {
+	if x != nil {
+		return x.WithLeaderEpochs
+	}
+	return false
 }
 
 // A group's committed offsets.
@@ -1632,7 +1651,8 @@ type GetGroupResponse struct {
 	Generation int32 `protobuf:"varint,11,opt,name=generation,proto3" json:"generation,omitempty"`
 	// The protocol type of a classic group, such as "consumer" or "connect". It stays when the group becomes empty.
 	ProtocolType string `protobuf:"bytes,12,opt,name=protocol_type,json=protocolType,proto3" json:"protocol_type,omitempty"`
-	// The protocol of a classic group's generation, such as "range". Empty: none.
+	// The protocol of a classic group's generation, such as "range". In another group, "range" if that is its assignor.
+	// Empty: none.
 	Protocol string `protobuf:"bytes,13,opt,name=protocol,proto3" json:"protocol,omitempty"`
 	// The member id of a classic group's leader. Empty: none.
 	Leader        string `protobuf:"bytes,14,opt,name=leader,proto3" json:"leader,omitempty"`
@@ -3712,8 +3732,11 @@ type ConsumerHeartbeatRequest struct {
 	Leave bool `protobuf:"varint,12,opt,name=leave,proto3" json:"leave,omitempty"`
 	// As `leave`, but a static member's partitions stay reserved for its instance id until the session timeout.
 	LeaveTemporarily bool `protobuf:"varint,13,opt,name=leave_temporarily,json=leaveTemporarily,proto3" json:"leave_temporarily,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// "uniform" or "range". The group uses the one that most members name. It is read only when joining. Default: no
+	// preference. "range" needs feature level 9; older brokers ignore it. Errors: INVALID_ARGUMENT, UNSUPPORTED.
+	Assignor      string `protobuf:"bytes,14,opt,name=assignor,proto3" json:"assignor,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ConsumerHeartbeatRequest) Reset() {
@@ -3835,6 +3858,13 @@ func (x *ConsumerHeartbeatRequest) GetLeaveTemporarily() bool {
 		return x.LeaveTemporarily
 	}
 	return false
+}
+
+func (x *ConsumerHeartbeatRequest) GetAssignor() string {
+	if x != nil {
+		return x.Assignor
+	}
+	return ""
 }
 
 // The member's epoch and assignment.
@@ -4621,17 +4651,20 @@ const file_flotilla_v1_group_proto_rawDesc = "" +
 	"\vcopies_only\x18( \x01(\bR\n" +
 	"copiesOnlyB\r\n" +
 	"\v_generationB\x16\n" +
-	"\x14_expected_offset_sum\"\xa2\x01\n" +
+	"\x14_expected_offset_sum\"\xdb\x01\n" +
 	"\vGroupOffset\x12+\n" +
 	"\x05topic\x18\x01 \x01(\v2\x15.flotilla.v1.TopicRefR\x05topic\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x16\n" +
 	"\x06offset\x18\x03 \x01(\x03R\x06offset\x12\x14\n" +
 	"\x05epoch\x18\x04 \x01(\x03R\x05epoch\x12\x1a\n" +
-	"\bmetadata\x18\x05 \x01(\fR\bmetadata\"\x17\n" +
-	"\x15CommitOffsetsResponse\"V\n" +
+	"\bmetadata\x18\x05 \x01(\fR\bmetadata\x12&\n" +
+	"\fleader_epoch\x18\x06 \x01(\x05H\x00R\vleaderEpoch\x88\x01\x01B\x0f\n" +
+	"\r_leader_epoch\"\x17\n" +
+	"\x15CommitOffsetsResponse\"\x84\x01\n" +
 	"\x11GetOffsetsRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12+\n" +
-	"\x05topic\x18\x02 \x01(\v2\x15.flotilla.v1.TopicRefR\x05topic\"\x80\x01\n" +
+	"\x05topic\x18\x02 \x01(\v2\x15.flotilla.v1.TopicRefR\x05topic\x12,\n" +
+	"\x12with_leader_epochs\x18\x03 \x01(\bR\x10withLeaderEpochs\"\x80\x01\n" +
 	"\x12GetOffsetsResponse\x122\n" +
 	"\aoffsets\x18\x01 \x03(\v2\x18.flotilla.v1.GroupOffsetR\aoffsets\x126\n" +
 	"\apending\x18\x02 \x03(\v2\x1c.flotilla.v1.TopicPartitionsR\apending\"\x9e\x01\n" +
@@ -4837,7 +4870,7 @@ const file_flotilla_v1_group_proto_rawDesc = "" +
 	"\x06topics\x18\x01 \x03(\v2\x1c.flotilla.v1.TopicPartitionsR\x06topics\"\"\n" +
 	"\n" +
 	"TopicNames\x12\x14\n" +
-	"\x05names\x18\x01 \x03(\tR\x05names\"\x90\x04\n" +
+	"\x05names\x18\x01 \x03(\tR\x05names\"\xac\x04\n" +
 	"\x18ConsumerHeartbeatRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06member\x18\x02 \x01(\tR\x06member\x12!\n" +
@@ -4854,7 +4887,8 @@ const file_flotilla_v1_group_proto_rawDesc = "" +
 	" \x01(\x05H\x02R\x12rebalanceTimeoutMs\x88\x01\x01\x12\x1b\n" +
 	"\tclient_id\x18\v \x01(\tR\bclientId\x12\x14\n" +
 	"\x05leave\x18\f \x01(\bR\x05leave\x12+\n" +
-	"\x11leave_temporarily\x18\r \x01(\bR\x10leaveTemporarilyB\a\n" +
+	"\x11leave_temporarily\x18\r \x01(\bR\x10leaveTemporarily\x12\x1a\n" +
+	"\bassignor\x18\x0e \x01(\tR\bassignorB\a\n" +
 	"\x05_rackB\x0e\n" +
 	"\f_topic_regexB\x17\n" +
 	"\x15_rebalance_timeout_ms\"\x9b\x01\n" +
@@ -5165,6 +5199,7 @@ func file_flotilla_v1_group_proto_init() {
 	file_flotilla_v1_group_proto_msgTypes[3].OneofWrappers = []any{}
 	file_flotilla_v1_group_proto_msgTypes[5].OneofWrappers = []any{}
 	file_flotilla_v1_group_proto_msgTypes[11].OneofWrappers = []any{}
+	file_flotilla_v1_group_proto_msgTypes[12].OneofWrappers = []any{}
 	file_flotilla_v1_group_proto_msgTypes[19].OneofWrappers = []any{}
 	file_flotilla_v1_group_proto_msgTypes[21].OneofWrappers = []any{}
 	file_flotilla_v1_group_proto_msgTypes[28].OneofWrappers = []any{}

@@ -557,8 +557,11 @@ type RecordBatch struct {
 	// A batch with the sequences and the record count of a stored one is its duplicate, as in Kafka, even if the records
 	// differ. Older brokers ignore it. Default: SEQUENCE_REUSED.
 	DeduplicateBySequence bool `protobuf:"varint,26,opt,name=deduplicate_by_sequence,json=deduplicateBySequence,proto3" json:"deduplicate_by_sequence,omitempty"`
-	unknownFields         protoimpl.UnknownFields
-	sizeCache             protoimpl.SizeCache
+	// The size of the batch as a Kafka client sent it, in bytes. The topic's record_bytes_max then limits this size, as
+	// Kafka's max.message.bytes does, and not each record. The broker trusts it. Older brokers ignore it. Default (0): none.
+	KafkaSizeBytes int32 `protobuf:"varint,27,opt,name=kafka_size_bytes,json=kafkaSizeBytes,proto3" json:"kafka_size_bytes,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *RecordBatch) Reset() {
@@ -735,6 +738,13 @@ func (x *RecordBatch) GetDeduplicateBySequence() bool {
 	return false
 }
 
+func (x *RecordBatch) GetKafkaSizeBytes() int32 {
+	if x != nil {
+		return x.KafkaSizeBytes
+	}
+	return 0
+}
+
 type isRecordBatch_Content interface {
 	isRecordBatch_Content()
 }
@@ -777,7 +787,7 @@ const file_flotilla_v1_records_proto_rawDesc = "" +
 	"\x06offset\x18\x03 \x01(\x03R\x06offset\x12.\n" +
 	"\x13append_timestamp_ms\x18\x04 \x01(\x03R\x11appendTimestampMs\":\n" +
 	"\tRecordSet\x12-\n" +
-	"\arecords\x18\x01 \x03(\v2\x13.flotilla.v1.RecordR\arecords\"\xad\a\n" +
+	"\arecords\x18\x01 \x03(\v2\x13.flotilla.v1.RecordR\arecords\"\xd7\a\n" +
 	"\vRecordBatch\x12\x1f\n" +
 	"\vbase_offset\x18\x01 \x01(\x03R\n" +
 	"baseOffset\x12!\n" +
@@ -800,7 +810,8 @@ const file_flotilla_v1_records_proto_rawDesc = "" +
 	"\x12compressed_records\x18\x10 \x01(\fH\x00R\x11compressedRecords\x12%\n" +
 	"\x0esequence_wraps\x18\x11 \x01(\bR\rsequenceWraps\x126\n" +
 	"\x17accept_unknown_producer\x18\x19 \x01(\bR\x15acceptUnknownProducer\x126\n" +
-	"\x17deduplicate_by_sequence\x18\x1a \x01(\bR\x15deduplicateBySequenceB\t\n" +
+	"\x17deduplicate_by_sequence\x18\x1a \x01(\bR\x15deduplicateBySequence\x12(\n" +
+	"\x10kafka_size_bytes\x18\x1b \x01(\x05R\x0ekafkaSizeBytesB\t\n" +
 	"\acontentB\x13\n" +
 	"\x11_min_timestamp_msB\x13\n" +
 	"\x11_max_timestamp_msB\t\n" +

@@ -22,6 +22,59 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// The hash function of SCRAM.
+type ScramMechanism int32
+
+const (
+	// In a login: SHA_256. Elsewhere refused.
+	ScramMechanism_SCRAM_MECHANISM_UNSPECIFIED ScramMechanism = 0
+	// SCRAM-SHA-256 (RFC 7677).
+	ScramMechanism_SCRAM_MECHANISM_SHA_256 ScramMechanism = 1
+	// SCRAM-SHA-512. Needs feature level 9, and a password that was set at that level.
+	ScramMechanism_SCRAM_MECHANISM_SHA_512 ScramMechanism = 2
+)
+
+// Enum value maps for ScramMechanism.
+var (
+	ScramMechanism_name = map[int32]string{
+		0: "SCRAM_MECHANISM_UNSPECIFIED",
+		1: "SCRAM_MECHANISM_SHA_256",
+		2: "SCRAM_MECHANISM_SHA_512",
+	}
+	ScramMechanism_value = map[string]int32{
+		"SCRAM_MECHANISM_UNSPECIFIED": 0,
+		"SCRAM_MECHANISM_SHA_256":     1,
+		"SCRAM_MECHANISM_SHA_512":     2,
+	}
+)
+
+func (x ScramMechanism) Enum() *ScramMechanism {
+	p := new(ScramMechanism)
+	*p = x
+	return p
+}
+
+func (x ScramMechanism) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (ScramMechanism) Descriptor() protoreflect.EnumDescriptor {
+	return file_flotilla_v1_security_proto_enumTypes[0].Descriptor()
+}
+
+func (ScramMechanism) Type() protoreflect.EnumType {
+	return &file_flotilla_v1_security_proto_enumTypes[0]
+}
+
+func (x ScramMechanism) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use ScramMechanism.Descriptor instead.
+func (ScramMechanism) EnumDescriptor() ([]byte, []int) {
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{0}
+}
+
 // Whether permissions are in force.
 type AuthMode int32
 
@@ -63,11 +116,11 @@ func (x AuthMode) String() string {
 }
 
 func (AuthMode) Descriptor() protoreflect.EnumDescriptor {
-	return file_flotilla_v1_security_proto_enumTypes[0].Descriptor()
+	return file_flotilla_v1_security_proto_enumTypes[1].Descriptor()
 }
 
 func (AuthMode) Type() protoreflect.EnumType {
-	return &file_flotilla_v1_security_proto_enumTypes[0]
+	return &file_flotilla_v1_security_proto_enumTypes[1]
 }
 
 func (x AuthMode) Number() protoreflect.EnumNumber {
@@ -76,7 +129,7 @@ func (x AuthMode) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use AuthMode.Descriptor instead.
 func (AuthMode) EnumDescriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{0}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{1}
 }
 
 // What is done with a resource. A grant that allows any action allows ACTION_DESCRIBE, too.
@@ -102,31 +155,47 @@ const (
 	Action_ACTION_ADMIN Action = 7
 	// Call on behalf of a user, as a gateway does; see LoginService. Only on users, and from feature level 6 on.
 	Action_ACTION_IMPERSONATE Action = 8
+	// Read the settings of a topic or the cluster. Only with Grant.kafka, as the next three.
+	Action_ACTION_DESCRIBE_CONFIGS Action = 9
+	// Change the settings of a topic or the cluster.
+	Action_ACTION_ALTER_CONFIGS Action = 10
+	// On the cluster: get a producer id.
+	Action_ACTION_IDEMPOTENT_WRITE Action = 11
+	// On the cluster: Kafka's requests between brokers. No call needs it.
+	Action_ACTION_CLUSTER_ACTION Action = 12
 )
 
 // Enum value maps for Action.
 var (
 	Action_name = map[int32]string{
-		0: "ACTION_UNSPECIFIED",
-		1: "ACTION_READ",
-		2: "ACTION_WRITE",
-		3: "ACTION_DESCRIBE",
-		4: "ACTION_CREATE",
-		5: "ACTION_DELETE",
-		6: "ACTION_ALTER",
-		7: "ACTION_ADMIN",
-		8: "ACTION_IMPERSONATE",
+		0:  "ACTION_UNSPECIFIED",
+		1:  "ACTION_READ",
+		2:  "ACTION_WRITE",
+		3:  "ACTION_DESCRIBE",
+		4:  "ACTION_CREATE",
+		5:  "ACTION_DELETE",
+		6:  "ACTION_ALTER",
+		7:  "ACTION_ADMIN",
+		8:  "ACTION_IMPERSONATE",
+		9:  "ACTION_DESCRIBE_CONFIGS",
+		10: "ACTION_ALTER_CONFIGS",
+		11: "ACTION_IDEMPOTENT_WRITE",
+		12: "ACTION_CLUSTER_ACTION",
 	}
 	Action_value = map[string]int32{
-		"ACTION_UNSPECIFIED": 0,
-		"ACTION_READ":        1,
-		"ACTION_WRITE":       2,
-		"ACTION_DESCRIBE":    3,
-		"ACTION_CREATE":      4,
-		"ACTION_DELETE":      5,
-		"ACTION_ALTER":       6,
-		"ACTION_ADMIN":       7,
-		"ACTION_IMPERSONATE": 8,
+		"ACTION_UNSPECIFIED":      0,
+		"ACTION_READ":             1,
+		"ACTION_WRITE":            2,
+		"ACTION_DESCRIBE":         3,
+		"ACTION_CREATE":           4,
+		"ACTION_DELETE":           5,
+		"ACTION_ALTER":            6,
+		"ACTION_ADMIN":            7,
+		"ACTION_IMPERSONATE":      8,
+		"ACTION_DESCRIBE_CONFIGS": 9,
+		"ACTION_ALTER_CONFIGS":    10,
+		"ACTION_IDEMPOTENT_WRITE": 11,
+		"ACTION_CLUSTER_ACTION":   12,
 	}
 )
 
@@ -141,11 +210,11 @@ func (x Action) String() string {
 }
 
 func (Action) Descriptor() protoreflect.EnumDescriptor {
-	return file_flotilla_v1_security_proto_enumTypes[1].Descriptor()
+	return file_flotilla_v1_security_proto_enumTypes[2].Descriptor()
 }
 
 func (Action) Type() protoreflect.EnumType {
-	return &file_flotilla_v1_security_proto_enumTypes[1]
+	return &file_flotilla_v1_security_proto_enumTypes[2]
 }
 
 func (x Action) Number() protoreflect.EnumNumber {
@@ -154,7 +223,7 @@ func (x Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Action.Descriptor instead.
 func (Action) EnumDescriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{1}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{2}
 }
 
 // The kinds of resources.
@@ -214,11 +283,11 @@ func (x ResourceKind) String() string {
 }
 
 func (ResourceKind) Descriptor() protoreflect.EnumDescriptor {
-	return file_flotilla_v1_security_proto_enumTypes[2].Descriptor()
+	return file_flotilla_v1_security_proto_enumTypes[3].Descriptor()
 }
 
 func (ResourceKind) Type() protoreflect.EnumType {
-	return &file_flotilla_v1_security_proto_enumTypes[2]
+	return &file_flotilla_v1_security_proto_enumTypes[3]
 }
 
 func (x ResourceKind) Number() protoreflect.EnumNumber {
@@ -227,7 +296,7 @@ func (x ResourceKind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ResourceKind.Descriptor instead.
 func (ResourceKind) EnumDescriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{2}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{3}
 }
 
 // The kind of an audit event.
@@ -275,11 +344,11 @@ func (x AuditKind) String() string {
 }
 
 func (AuditKind) Descriptor() protoreflect.EnumDescriptor {
-	return file_flotilla_v1_security_proto_enumTypes[3].Descriptor()
+	return file_flotilla_v1_security_proto_enumTypes[4].Descriptor()
 }
 
 func (AuditKind) Type() protoreflect.EnumType {
-	return &file_flotilla_v1_security_proto_enumTypes[3]
+	return &file_flotilla_v1_security_proto_enumTypes[4]
 }
 
 func (x AuditKind) Number() protoreflect.EnumNumber {
@@ -288,7 +357,7 @@ func (x AuditKind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use AuditKind.Descriptor instead.
 func (AuditKind) EnumDescriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{3}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{4}
 }
 
 // Who logs in.
@@ -561,7 +630,9 @@ type LoginScramRequest struct {
 	// The response of the first round. Empty in the first round.
 	ServerFirst []byte `protobuf:"bytes,2,opt,name=server_first,json=serverFirst,proto3" json:"server_first,omitempty"`
 	// The client-final-message. Empty in the first round.
-	ClientFinal   []byte `protobuf:"bytes,3,opt,name=client_final,json=clientFinal,proto3" json:"client_final,omitempty"`
+	ClientFinal []byte `protobuf:"bytes,3,opt,name=client_final,json=clientFinal,proto3" json:"client_final,omitempty"`
+	// The same in both rounds. Default: SCRAM-SHA-256.
+	Mechanism     ScramMechanism `protobuf:"varint,4,opt,name=mechanism,proto3,enum=flotilla.v1.ScramMechanism" json:"mechanism,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -617,6 +688,86 @@ func (x *LoginScramRequest) GetClientFinal() []byte {
 	return nil
 }
 
+func (x *LoginScramRequest) GetMechanism() ScramMechanism {
+	if x != nil {
+		return x.Mechanism
+	}
+	return ScramMechanism_SCRAM_MECHANISM_UNSPECIFIED
+}
+
+// A password for one mechanism, hashed by the caller, as in Kafka's AlterUserScramCredentials.
+type ScramCredential struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Required.
+	Mechanism ScramMechanism `protobuf:"varint,1,opt,name=mechanism,proto3,enum=flotilla.v1.ScramMechanism" json:"mechanism,omitempty"`
+	// The iteration count of PBKDF2: 4,096 to 16,384.
+	Iterations int32 `protobuf:"varint,2,opt,name=iterations,proto3" json:"iterations,omitempty"`
+	// 1 to 64 bytes. Empty in a response.
+	Salt []byte `protobuf:"bytes,3,opt,name=salt,proto3" json:"salt,omitempty"`
+	// SaltedPassword of RFC 5802. Empty in a response. Empty in a request: deletes the mechanism's credential.
+	SaltedPassword []byte `protobuf:"bytes,4,opt,name=salted_password,json=saltedPassword,proto3" json:"salted_password,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *ScramCredential) Reset() {
+	*x = ScramCredential{}
+	mi := &file_flotilla_v1_security_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ScramCredential) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ScramCredential) ProtoMessage() {}
+
+func (x *ScramCredential) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_security_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ScramCredential.ProtoReflect.Descriptor instead.
+func (*ScramCredential) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *ScramCredential) GetMechanism() ScramMechanism {
+	if x != nil {
+		return x.Mechanism
+	}
+	return ScramMechanism_SCRAM_MECHANISM_UNSPECIFIED
+}
+
+func (x *ScramCredential) GetIterations() int32 {
+	if x != nil {
+		return x.Iterations
+	}
+	return 0
+}
+
+func (x *ScramCredential) GetSalt() []byte {
+	if x != nil {
+		return x.Salt
+	}
+	return nil
+}
+
+func (x *ScramCredential) GetSaltedPassword() []byte {
+	if x != nil {
+		return x.SaltedPassword
+	}
+	return nil
+}
+
 // The server's part of a round of SCRAM.
 type LoginScramResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -632,7 +783,7 @@ type LoginScramResponse struct {
 
 func (x *LoginScramResponse) Reset() {
 	*x = LoginScramResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[5]
+	mi := &file_flotilla_v1_security_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -644,7 +795,7 @@ func (x *LoginScramResponse) String() string {
 func (*LoginScramResponse) ProtoMessage() {}
 
 func (x *LoginScramResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[5]
+	mi := &file_flotilla_v1_security_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -657,7 +808,7 @@ func (x *LoginScramResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoginScramResponse.ProtoReflect.Descriptor instead.
 func (*LoginScramResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{5}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *LoginScramResponse) GetServerMessage() []byte {
@@ -690,7 +841,7 @@ type GetIdentityRequest struct {
 
 func (x *GetIdentityRequest) Reset() {
 	*x = GetIdentityRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[6]
+	mi := &file_flotilla_v1_security_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -702,7 +853,7 @@ func (x *GetIdentityRequest) String() string {
 func (*GetIdentityRequest) ProtoMessage() {}
 
 func (x *GetIdentityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[6]
+	mi := &file_flotilla_v1_security_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -715,7 +866,7 @@ func (x *GetIdentityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetIdentityRequest.ProtoReflect.Descriptor instead.
 func (*GetIdentityRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{6}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{7}
 }
 
 // Who the caller is.
@@ -734,7 +885,7 @@ type GetIdentityResponse struct {
 
 func (x *GetIdentityResponse) Reset() {
 	*x = GetIdentityResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[7]
+	mi := &file_flotilla_v1_security_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -746,7 +897,7 @@ func (x *GetIdentityResponse) String() string {
 func (*GetIdentityResponse) ProtoMessage() {}
 
 func (x *GetIdentityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[7]
+	mi := &file_flotilla_v1_security_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -759,7 +910,7 @@ func (x *GetIdentityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetIdentityResponse.ProtoReflect.Descriptor instead.
 func (*GetIdentityResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{7}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *GetIdentityResponse) GetUser() string {
@@ -801,7 +952,7 @@ type AuthSettings struct {
 
 func (x *AuthSettings) Reset() {
 	*x = AuthSettings{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[8]
+	mi := &file_flotilla_v1_security_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -813,7 +964,7 @@ func (x *AuthSettings) String() string {
 func (*AuthSettings) ProtoMessage() {}
 
 func (x *AuthSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[8]
+	mi := &file_flotilla_v1_security_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -826,7 +977,7 @@ func (x *AuthSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthSettings.ProtoReflect.Descriptor instead.
 func (*AuthSettings) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{8}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *AuthSettings) GetMode() AuthMode {
@@ -866,7 +1017,7 @@ type GetAuthRequest struct {
 
 func (x *GetAuthRequest) Reset() {
 	*x = GetAuthRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[9]
+	mi := &file_flotilla_v1_security_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -878,7 +1029,7 @@ func (x *GetAuthRequest) String() string {
 func (*GetAuthRequest) ProtoMessage() {}
 
 func (x *GetAuthRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[9]
+	mi := &file_flotilla_v1_security_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -891,7 +1042,7 @@ func (x *GetAuthRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetAuthRequest.ProtoReflect.Descriptor instead.
 func (*GetAuthRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{9}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{10}
 }
 
 // The settings.
@@ -907,7 +1058,7 @@ type GetAuthResponse struct {
 
 func (x *GetAuthResponse) Reset() {
 	*x = GetAuthResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[10]
+	mi := &file_flotilla_v1_security_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -919,7 +1070,7 @@ func (x *GetAuthResponse) String() string {
 func (*GetAuthResponse) ProtoMessage() {}
 
 func (x *GetAuthResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[10]
+	mi := &file_flotilla_v1_security_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -932,7 +1083,7 @@ func (x *GetAuthResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetAuthResponse.ProtoReflect.Descriptor instead.
 func (*GetAuthResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{10}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *GetAuthResponse) GetSettings() *AuthSettings {
@@ -964,7 +1115,7 @@ type UpdateAuthRequest struct {
 
 func (x *UpdateAuthRequest) Reset() {
 	*x = UpdateAuthRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[11]
+	mi := &file_flotilla_v1_security_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -976,7 +1127,7 @@ func (x *UpdateAuthRequest) String() string {
 func (*UpdateAuthRequest) ProtoMessage() {}
 
 func (x *UpdateAuthRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[11]
+	mi := &file_flotilla_v1_security_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -989,7 +1140,7 @@ func (x *UpdateAuthRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateAuthRequest.ProtoReflect.Descriptor instead.
 func (*UpdateAuthRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{11}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *UpdateAuthRequest) GetSettings() *AuthSettings {
@@ -1022,7 +1173,7 @@ type UpdateAuthResponse struct {
 
 func (x *UpdateAuthResponse) Reset() {
 	*x = UpdateAuthResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[12]
+	mi := &file_flotilla_v1_security_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1034,7 +1185,7 @@ func (x *UpdateAuthResponse) String() string {
 func (*UpdateAuthResponse) ProtoMessage() {}
 
 func (x *UpdateAuthResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[12]
+	mi := &file_flotilla_v1_security_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1047,7 +1198,7 @@ func (x *UpdateAuthResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateAuthResponse.ProtoReflect.Descriptor instead.
 func (*UpdateAuthResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{12}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{13}
 }
 
 // A user, without its secrets.
@@ -1062,14 +1213,16 @@ type User struct {
 	// Its keys.
 	Keys []*ApiKey `protobuf:"bytes,4,rep,name=keys,proto3" json:"keys,omitempty"`
 	// When it was made, in milliseconds since 1970.
-	CreateTimeMs  int64 `protobuf:"varint,5,opt,name=create_time_ms,json=createTimeMs,proto3" json:"create_time_ms,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	CreateTimeMs int64 `protobuf:"varint,5,opt,name=create_time_ms,json=createTimeMs,proto3" json:"create_time_ms,omitempty"`
+	// The mechanisms for which it has a password. Empty from older brokers.
+	ScramCredentials []*ScramCredential `protobuf:"bytes,6,rep,name=scram_credentials,json=scramCredentials,proto3" json:"scram_credentials,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *User) Reset() {
 	*x = User{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[13]
+	mi := &file_flotilla_v1_security_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1081,7 +1234,7 @@ func (x *User) String() string {
 func (*User) ProtoMessage() {}
 
 func (x *User) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[13]
+	mi := &file_flotilla_v1_security_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1094,7 +1247,7 @@ func (x *User) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use User.ProtoReflect.Descriptor instead.
 func (*User) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{13}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *User) GetName() string {
@@ -1132,6 +1285,13 @@ func (x *User) GetCreateTimeMs() int64 {
 	return 0
 }
 
+func (x *User) GetScramCredentials() []*ScramCredential {
+	if x != nil {
+		return x.ScramCredentials
+	}
+	return nil
+}
+
 // An API key, without its secret.
 type ApiKey struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1145,7 +1305,7 @@ type ApiKey struct {
 
 func (x *ApiKey) Reset() {
 	*x = ApiKey{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[14]
+	mi := &file_flotilla_v1_security_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1157,7 +1317,7 @@ func (x *ApiKey) String() string {
 func (*ApiKey) ProtoMessage() {}
 
 func (x *ApiKey) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[14]
+	mi := &file_flotilla_v1_security_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1170,7 +1330,7 @@ func (x *ApiKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApiKey.ProtoReflect.Descriptor instead.
 func (*ApiKey) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{14}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ApiKey) GetKeyId() string {
@@ -1192,19 +1352,21 @@ type CreateUserRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Its name.
 	User string `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
-	// 8 to 1,024 bytes. The cluster stores SCRAM-SHA-256 keys of it. Empty: it has none.
+	// 8 to 1,024 bytes. The cluster stores SCRAM keys of it. Empty: it has none.
 	Password string `protobuf:"bytes,2,opt,name=password,proto3" json:"password,omitempty"`
 	// At most 32 roles, without "role:".
 	Roles []string `protobuf:"bytes,3,rep,name=roles,proto3" json:"roles,omitempty"`
 	// As in AdminService.
-	RequestId     string `protobuf:"bytes,4,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	RequestId string `protobuf:"bytes,4,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	// As in UpdateUserRequest.
+	ScramCredentials []*ScramCredential `protobuf:"bytes,5,rep,name=scram_credentials,json=scramCredentials,proto3" json:"scram_credentials,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *CreateUserRequest) Reset() {
 	*x = CreateUserRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[15]
+	mi := &file_flotilla_v1_security_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1216,7 +1378,7 @@ func (x *CreateUserRequest) String() string {
 func (*CreateUserRequest) ProtoMessage() {}
 
 func (x *CreateUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[15]
+	mi := &file_flotilla_v1_security_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1229,7 +1391,7 @@ func (x *CreateUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateUserRequest.ProtoReflect.Descriptor instead.
 func (*CreateUserRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{15}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *CreateUserRequest) GetUser() string {
@@ -1260,6 +1422,13 @@ func (x *CreateUserRequest) GetRequestId() string {
 	return ""
 }
 
+func (x *CreateUserRequest) GetScramCredentials() []*ScramCredential {
+	if x != nil {
+		return x.ScramCredentials
+	}
+	return nil
+}
+
 // The user was made.
 type CreateUserResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1271,7 +1440,7 @@ type CreateUserResponse struct {
 
 func (x *CreateUserResponse) Reset() {
 	*x = CreateUserResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[16]
+	mi := &file_flotilla_v1_security_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1283,7 +1452,7 @@ func (x *CreateUserResponse) String() string {
 func (*CreateUserResponse) ProtoMessage() {}
 
 func (x *CreateUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[16]
+	mi := &file_flotilla_v1_security_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1296,7 +1465,7 @@ func (x *CreateUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateUserResponse.ProtoReflect.Descriptor instead.
 func (*CreateUserResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{16}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *CreateUserResponse) GetWarnings() []string {
@@ -1318,14 +1487,17 @@ type UpdateUserRequest struct {
 	// Roles that it loses.
 	OldRoles []string `protobuf:"bytes,4,rep,name=old_roles,json=oldRoles,proto3" json:"old_roles,omitempty"`
 	// As in AdminService.
-	RequestId     string `protobuf:"bytes,5,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	RequestId string `protobuf:"bytes,5,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	// Instead of `password`: at most one for each mechanism. The other mechanism keeps its password. Invalidates the user's
+	// tokens. Needs TLS and feature level 9; older brokers ignore it.
+	ScramCredentials []*ScramCredential `protobuf:"bytes,6,rep,name=scram_credentials,json=scramCredentials,proto3" json:"scram_credentials,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *UpdateUserRequest) Reset() {
 	*x = UpdateUserRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[17]
+	mi := &file_flotilla_v1_security_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1337,7 +1509,7 @@ func (x *UpdateUserRequest) String() string {
 func (*UpdateUserRequest) ProtoMessage() {}
 
 func (x *UpdateUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[17]
+	mi := &file_flotilla_v1_security_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1350,7 +1522,7 @@ func (x *UpdateUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateUserRequest.ProtoReflect.Descriptor instead.
 func (*UpdateUserRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{17}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *UpdateUserRequest) GetUser() string {
@@ -1388,6 +1560,13 @@ func (x *UpdateUserRequest) GetRequestId() string {
 	return ""
 }
 
+func (x *UpdateUserRequest) GetScramCredentials() []*ScramCredential {
+	if x != nil {
+		return x.ScramCredentials
+	}
+	return nil
+}
+
 // The user was changed.
 type UpdateUserResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1399,7 +1578,7 @@ type UpdateUserResponse struct {
 
 func (x *UpdateUserResponse) Reset() {
 	*x = UpdateUserResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[18]
+	mi := &file_flotilla_v1_security_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1411,7 +1590,7 @@ func (x *UpdateUserResponse) String() string {
 func (*UpdateUserResponse) ProtoMessage() {}
 
 func (x *UpdateUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[18]
+	mi := &file_flotilla_v1_security_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1424,7 +1603,7 @@ func (x *UpdateUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateUserResponse.ProtoReflect.Descriptor instead.
 func (*UpdateUserResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{18}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *UpdateUserResponse) GetWarnings() []string {
@@ -1447,7 +1626,7 @@ type DeleteUserRequest struct {
 
 func (x *DeleteUserRequest) Reset() {
 	*x = DeleteUserRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[19]
+	mi := &file_flotilla_v1_security_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1459,7 +1638,7 @@ func (x *DeleteUserRequest) String() string {
 func (*DeleteUserRequest) ProtoMessage() {}
 
 func (x *DeleteUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[19]
+	mi := &file_flotilla_v1_security_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1472,7 +1651,7 @@ func (x *DeleteUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteUserRequest.ProtoReflect.Descriptor instead.
 func (*DeleteUserRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{19}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *DeleteUserRequest) GetUser() string {
@@ -1500,7 +1679,7 @@ type DeleteUserResponse struct {
 
 func (x *DeleteUserResponse) Reset() {
 	*x = DeleteUserResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[20]
+	mi := &file_flotilla_v1_security_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1512,7 +1691,7 @@ func (x *DeleteUserResponse) String() string {
 func (*DeleteUserResponse) ProtoMessage() {}
 
 func (x *DeleteUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[20]
+	mi := &file_flotilla_v1_security_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1525,7 +1704,7 @@ func (x *DeleteUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteUserResponse.ProtoReflect.Descriptor instead.
 func (*DeleteUserResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{20}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *DeleteUserResponse) GetWarnings() []string {
@@ -1548,7 +1727,7 @@ type ListUsersRequest struct {
 
 func (x *ListUsersRequest) Reset() {
 	*x = ListUsersRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[21]
+	mi := &file_flotilla_v1_security_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1560,7 +1739,7 @@ func (x *ListUsersRequest) String() string {
 func (*ListUsersRequest) ProtoMessage() {}
 
 func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[21]
+	mi := &file_flotilla_v1_security_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1573,7 +1752,7 @@ func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersRequest.ProtoReflect.Descriptor instead.
 func (*ListUsersRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{21}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ListUsersRequest) GetPageSize() int32 {
@@ -1603,7 +1782,7 @@ type ListUsersResponse struct {
 
 func (x *ListUsersResponse) Reset() {
 	*x = ListUsersResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[22]
+	mi := &file_flotilla_v1_security_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1615,7 +1794,7 @@ func (x *ListUsersResponse) String() string {
 func (*ListUsersResponse) ProtoMessage() {}
 
 func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[22]
+	mi := &file_flotilla_v1_security_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1628,7 +1807,7 @@ func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersResponse.ProtoReflect.Descriptor instead.
 func (*ListUsersResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{22}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ListUsersResponse) GetUsers() []*User {
@@ -1656,7 +1835,7 @@ type CreateApiKeyRequest struct {
 
 func (x *CreateApiKeyRequest) Reset() {
 	*x = CreateApiKeyRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[23]
+	mi := &file_flotilla_v1_security_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1668,7 +1847,7 @@ func (x *CreateApiKeyRequest) String() string {
 func (*CreateApiKeyRequest) ProtoMessage() {}
 
 func (x *CreateApiKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[23]
+	mi := &file_flotilla_v1_security_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1681,7 +1860,7 @@ func (x *CreateApiKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateApiKeyRequest.ProtoReflect.Descriptor instead.
 func (*CreateApiKeyRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{23}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *CreateApiKeyRequest) GetUser() string {
@@ -1704,7 +1883,7 @@ type CreateApiKeyResponse struct {
 
 func (x *CreateApiKeyResponse) Reset() {
 	*x = CreateApiKeyResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[24]
+	mi := &file_flotilla_v1_security_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1716,7 +1895,7 @@ func (x *CreateApiKeyResponse) String() string {
 func (*CreateApiKeyResponse) ProtoMessage() {}
 
 func (x *CreateApiKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[24]
+	mi := &file_flotilla_v1_security_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1729,7 +1908,7 @@ func (x *CreateApiKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateApiKeyResponse.ProtoReflect.Descriptor instead.
 func (*CreateApiKeyResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{24}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CreateApiKeyResponse) GetKeyId() string {
@@ -1761,7 +1940,7 @@ type DeleteApiKeyRequest struct {
 
 func (x *DeleteApiKeyRequest) Reset() {
 	*x = DeleteApiKeyRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[25]
+	mi := &file_flotilla_v1_security_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1773,7 +1952,7 @@ func (x *DeleteApiKeyRequest) String() string {
 func (*DeleteApiKeyRequest) ProtoMessage() {}
 
 func (x *DeleteApiKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[25]
+	mi := &file_flotilla_v1_security_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1786,7 +1965,7 @@ func (x *DeleteApiKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteApiKeyRequest.ProtoReflect.Descriptor instead.
 func (*DeleteApiKeyRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{25}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DeleteApiKeyRequest) GetUser() string {
@@ -1819,7 +1998,7 @@ type DeleteApiKeyResponse struct {
 
 func (x *DeleteApiKeyResponse) Reset() {
 	*x = DeleteApiKeyResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[26]
+	mi := &file_flotilla_v1_security_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1831,7 +2010,7 @@ func (x *DeleteApiKeyResponse) String() string {
 func (*DeleteApiKeyResponse) ProtoMessage() {}
 
 func (x *DeleteApiKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[26]
+	mi := &file_flotilla_v1_security_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1844,7 +2023,7 @@ func (x *DeleteApiKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteApiKeyResponse.ProtoReflect.Descriptor instead.
 func (*DeleteApiKeyResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{26}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{27}
 }
 
 // Allows or denies one action on resources, whether they exist or not.
@@ -1859,14 +2038,17 @@ type Grant struct {
 	// All resources whose names begin with `name`, which may be empty then.
 	Prefix bool `protobuf:"varint,4,opt,name=prefix,proto3" json:"prefix,omitempty"`
 	// It is denied, whatever other grants allow.
-	Deny          bool `protobuf:"varint,5,opt,name=deny,proto3" json:"deny,omitempty"`
+	Deny bool `protobuf:"varint,5,opt,name=deny,proto3" json:"deny,omitempty"`
+	// The grant is a Kafka ACL: it allows and denies what its operation does in Kafka, and ACTION_ADMIN is the operation All.
+	// Only on topics, groups, transactional ids and the cluster. Needs feature level 9.
+	Kafka         bool `protobuf:"varint,6,opt,name=kafka,proto3" json:"kafka,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[27]
+	mi := &file_flotilla_v1_security_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1878,7 +2060,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[27]
+	mi := &file_flotilla_v1_security_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1891,7 +2073,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{27}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Grant) GetAction() Action {
@@ -1929,6 +2111,13 @@ func (x *Grant) GetDeny() bool {
 	return false
 }
 
+func (x *Grant) GetKafka() bool {
+	if x != nil {
+		return x.Kafka
+	}
+	return false
+}
+
 // Adds grants.
 type AddGrantsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1946,7 +2135,7 @@ type AddGrantsRequest struct {
 
 func (x *AddGrantsRequest) Reset() {
 	*x = AddGrantsRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[28]
+	mi := &file_flotilla_v1_security_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1958,7 +2147,7 @@ func (x *AddGrantsRequest) String() string {
 func (*AddGrantsRequest) ProtoMessage() {}
 
 func (x *AddGrantsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[28]
+	mi := &file_flotilla_v1_security_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1971,7 +2160,7 @@ func (x *AddGrantsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddGrantsRequest.ProtoReflect.Descriptor instead.
 func (*AddGrantsRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{28}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *AddGrantsRequest) GetSubject() string {
@@ -2013,7 +2202,7 @@ type AddGrantsResponse struct {
 
 func (x *AddGrantsResponse) Reset() {
 	*x = AddGrantsResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[29]
+	mi := &file_flotilla_v1_security_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2025,7 +2214,7 @@ func (x *AddGrantsResponse) String() string {
 func (*AddGrantsResponse) ProtoMessage() {}
 
 func (x *AddGrantsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[29]
+	mi := &file_flotilla_v1_security_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2038,7 +2227,7 @@ func (x *AddGrantsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddGrantsResponse.ProtoReflect.Descriptor instead.
 func (*AddGrantsResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{29}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *AddGrantsResponse) GetWarnings() []string {
@@ -2063,7 +2252,7 @@ type RemoveGrantsRequest struct {
 
 func (x *RemoveGrantsRequest) Reset() {
 	*x = RemoveGrantsRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[30]
+	mi := &file_flotilla_v1_security_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2075,7 +2264,7 @@ func (x *RemoveGrantsRequest) String() string {
 func (*RemoveGrantsRequest) ProtoMessage() {}
 
 func (x *RemoveGrantsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[30]
+	mi := &file_flotilla_v1_security_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2088,7 +2277,7 @@ func (x *RemoveGrantsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveGrantsRequest.ProtoReflect.Descriptor instead.
 func (*RemoveGrantsRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{30}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *RemoveGrantsRequest) GetSubject() string {
@@ -2121,7 +2310,7 @@ type RemoveGrantsResponse struct {
 
 func (x *RemoveGrantsResponse) Reset() {
 	*x = RemoveGrantsResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[31]
+	mi := &file_flotilla_v1_security_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2133,7 +2322,7 @@ func (x *RemoveGrantsResponse) String() string {
 func (*RemoveGrantsResponse) ProtoMessage() {}
 
 func (x *RemoveGrantsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[31]
+	mi := &file_flotilla_v1_security_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2146,7 +2335,7 @@ func (x *RemoveGrantsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveGrantsResponse.ProtoReflect.Descriptor instead.
 func (*RemoveGrantsResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{31}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{32}
 }
 
 // Asks for a page of subjects with their grants.
@@ -2164,7 +2353,7 @@ type ListGrantsRequest struct {
 
 func (x *ListGrantsRequest) Reset() {
 	*x = ListGrantsRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[32]
+	mi := &file_flotilla_v1_security_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2176,7 +2365,7 @@ func (x *ListGrantsRequest) String() string {
 func (*ListGrantsRequest) ProtoMessage() {}
 
 func (x *ListGrantsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[32]
+	mi := &file_flotilla_v1_security_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2189,7 +2378,7 @@ func (x *ListGrantsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGrantsRequest.ProtoReflect.Descriptor instead.
 func (*ListGrantsRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{32}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ListGrantsRequest) GetSubject() string {
@@ -2228,7 +2417,7 @@ type SubjectGrants struct {
 
 func (x *SubjectGrants) Reset() {
 	*x = SubjectGrants{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[33]
+	mi := &file_flotilla_v1_security_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2240,7 +2429,7 @@ func (x *SubjectGrants) String() string {
 func (*SubjectGrants) ProtoMessage() {}
 
 func (x *SubjectGrants) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[33]
+	mi := &file_flotilla_v1_security_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2253,7 +2442,7 @@ func (x *SubjectGrants) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubjectGrants.ProtoReflect.Descriptor instead.
 func (*SubjectGrants) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{33}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SubjectGrants) GetSubject() string {
@@ -2290,7 +2479,7 @@ type ListGrantsResponse struct {
 
 func (x *ListGrantsResponse) Reset() {
 	*x = ListGrantsResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[34]
+	mi := &file_flotilla_v1_security_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2302,7 +2491,7 @@ func (x *ListGrantsResponse) String() string {
 func (*ListGrantsResponse) ProtoMessage() {}
 
 func (x *ListGrantsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[34]
+	mi := &file_flotilla_v1_security_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2315,7 +2504,7 @@ func (x *ListGrantsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGrantsResponse.ProtoReflect.Descriptor instead.
 func (*ListGrantsResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{34}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ListGrantsResponse) GetSubjects() []*SubjectGrants {
@@ -2335,17 +2524,19 @@ func (x *ListGrantsResponse) GetNextPageToken() string {
 // Asks whether a user may do something.
 type CheckAccessRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Who.
+	// Who. Empty, with `batch`: the caller, in the cluster's current mode; that needs no grant.
 	User string `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
 	// The access to check; `deny` is ignored.
-	Wanted        *Grant `protobuf:"bytes,2,opt,name=wanted,proto3" json:"wanted,omitempty"`
+	Wanted *Grant `protobuf:"bytes,2,opt,name=wanted,proto3" json:"wanted,omitempty"`
+	// Up to 1,000 checks, instead of `wanted`. Needs feature level 9.
+	Batch         []*Grant `protobuf:"bytes,3,rep,name=batch,proto3" json:"batch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CheckAccessRequest) Reset() {
 	*x = CheckAccessRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[35]
+	mi := &file_flotilla_v1_security_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2357,7 +2548,7 @@ func (x *CheckAccessRequest) String() string {
 func (*CheckAccessRequest) ProtoMessage() {}
 
 func (x *CheckAccessRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[35]
+	mi := &file_flotilla_v1_security_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2370,7 +2561,7 @@ func (x *CheckAccessRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckAccessRequest.ProtoReflect.Descriptor instead.
 func (*CheckAccessRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{35}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *CheckAccessRequest) GetUser() string {
@@ -2387,20 +2578,29 @@ func (x *CheckAccessRequest) GetWanted() *Grant {
 	return nil
 }
 
+func (x *CheckAccessRequest) GetBatch() []*Grant {
+	if x != nil {
+		return x.Batch
+	}
+	return nil
+}
+
 // Whether a user may do something.
 type CheckAccessResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// It may.
 	Allowed bool `protobuf:"varint,1,opt,name=allowed,proto3" json:"allowed,omitempty"`
 	// Which grant decides, human-readable.
-	Explanation   string `protobuf:"bytes,2,opt,name=explanation,proto3" json:"explanation,omitempty"`
+	Explanation string `protobuf:"bytes,2,opt,name=explanation,proto3" json:"explanation,omitempty"`
+	// For each check of `batch`.
+	BatchAllowed  []bool `protobuf:"varint,3,rep,packed,name=batch_allowed,json=batchAllowed,proto3" json:"batch_allowed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CheckAccessResponse) Reset() {
 	*x = CheckAccessResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[36]
+	mi := &file_flotilla_v1_security_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2412,7 +2612,7 @@ func (x *CheckAccessResponse) String() string {
 func (*CheckAccessResponse) ProtoMessage() {}
 
 func (x *CheckAccessResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[36]
+	mi := &file_flotilla_v1_security_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2425,7 +2625,7 @@ func (x *CheckAccessResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckAccessResponse.ProtoReflect.Descriptor instead.
 func (*CheckAccessResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{36}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *CheckAccessResponse) GetAllowed() bool {
@@ -2440,6 +2640,13 @@ func (x *CheckAccessResponse) GetExplanation() string {
 		return x.Explanation
 	}
 	return ""
+}
+
+func (x *CheckAccessResponse) GetBatchAllowed() []bool {
+	if x != nil {
+		return x.BatchAllowed
+	}
+	return nil
 }
 
 // One user's limits across all nodes, in every mode. Anonymous callers count as one user. Absent: the default quota
@@ -2465,7 +2672,7 @@ type Quota struct {
 
 func (x *Quota) Reset() {
 	*x = Quota{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[37]
+	mi := &file_flotilla_v1_security_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2477,7 +2684,7 @@ func (x *Quota) String() string {
 func (*Quota) ProtoMessage() {}
 
 func (x *Quota) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[37]
+	mi := &file_flotilla_v1_security_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2490,7 +2697,7 @@ func (x *Quota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quota.ProtoReflect.Descriptor instead.
 func (*Quota) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{37}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Quota) GetInBytesPerSecond() int64 {
@@ -2536,7 +2743,7 @@ type SetQuotaRequest struct {
 
 func (x *SetQuotaRequest) Reset() {
 	*x = SetQuotaRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[38]
+	mi := &file_flotilla_v1_security_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2548,7 +2755,7 @@ func (x *SetQuotaRequest) String() string {
 func (*SetQuotaRequest) ProtoMessage() {}
 
 func (x *SetQuotaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[38]
+	mi := &file_flotilla_v1_security_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2561,7 +2768,7 @@ func (x *SetQuotaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetQuotaRequest.ProtoReflect.Descriptor instead.
 func (*SetQuotaRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{38}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *SetQuotaRequest) GetUser() string {
@@ -2594,7 +2801,7 @@ type SetQuotaResponse struct {
 
 func (x *SetQuotaResponse) Reset() {
 	*x = SetQuotaResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[39]
+	mi := &file_flotilla_v1_security_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2606,7 +2813,7 @@ func (x *SetQuotaResponse) String() string {
 func (*SetQuotaResponse) ProtoMessage() {}
 
 func (x *SetQuotaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[39]
+	mi := &file_flotilla_v1_security_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2619,7 +2826,7 @@ func (x *SetQuotaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetQuotaResponse.ProtoReflect.Descriptor instead.
 func (*SetQuotaResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{39}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{40}
 }
 
 // Asks for a page of quotas.
@@ -2635,7 +2842,7 @@ type ListQuotasRequest struct {
 
 func (x *ListQuotasRequest) Reset() {
 	*x = ListQuotasRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[40]
+	mi := &file_flotilla_v1_security_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2647,7 +2854,7 @@ func (x *ListQuotasRequest) String() string {
 func (*ListQuotasRequest) ProtoMessage() {}
 
 func (x *ListQuotasRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[40]
+	mi := &file_flotilla_v1_security_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2660,7 +2867,7 @@ func (x *ListQuotasRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQuotasRequest.ProtoReflect.Descriptor instead.
 func (*ListQuotasRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{40}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ListQuotasRequest) GetPageSize() int32 {
@@ -2690,7 +2897,7 @@ type UserQuota struct {
 
 func (x *UserQuota) Reset() {
 	*x = UserQuota{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[41]
+	mi := &file_flotilla_v1_security_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2702,7 +2909,7 @@ func (x *UserQuota) String() string {
 func (*UserQuota) ProtoMessage() {}
 
 func (x *UserQuota) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[41]
+	mi := &file_flotilla_v1_security_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2715,7 +2922,7 @@ func (x *UserQuota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserQuota.ProtoReflect.Descriptor instead.
 func (*UserQuota) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{41}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *UserQuota) GetUser() string {
@@ -2745,7 +2952,7 @@ type ListQuotasResponse struct {
 
 func (x *ListQuotasResponse) Reset() {
 	*x = ListQuotasResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[42]
+	mi := &file_flotilla_v1_security_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2757,7 +2964,7 @@ func (x *ListQuotasResponse) String() string {
 func (*ListQuotasResponse) ProtoMessage() {}
 
 func (x *ListQuotasResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[42]
+	mi := &file_flotilla_v1_security_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2770,7 +2977,7 @@ func (x *ListQuotasResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQuotasResponse.ProtoReflect.Descriptor instead.
 func (*ListQuotasResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{42}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ListQuotasResponse) GetQuotas() []*UserQuota {
@@ -2814,7 +3021,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[43]
+	mi := &file_flotilla_v1_security_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2826,7 +3033,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[43]
+	mi := &file_flotilla_v1_security_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2839,7 +3046,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{43}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *AuditEvent) GetTimeMs() int64 {
@@ -2922,7 +3129,7 @@ type ListAuditEventsRequest struct {
 
 func (x *ListAuditEventsRequest) Reset() {
 	*x = ListAuditEventsRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[44]
+	mi := &file_flotilla_v1_security_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2934,7 +3141,7 @@ func (x *ListAuditEventsRequest) String() string {
 func (*ListAuditEventsRequest) ProtoMessage() {}
 
 func (x *ListAuditEventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[44]
+	mi := &file_flotilla_v1_security_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2947,7 +3154,7 @@ func (x *ListAuditEventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditEventsRequest.ProtoReflect.Descriptor instead.
 func (*ListAuditEventsRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{44}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ListAuditEventsRequest) GetSinceMs() int64 {
@@ -2991,7 +3198,7 @@ type ListAuditEventsResponse struct {
 
 func (x *ListAuditEventsResponse) Reset() {
 	*x = ListAuditEventsResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[45]
+	mi := &file_flotilla_v1_security_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3003,7 +3210,7 @@ func (x *ListAuditEventsResponse) String() string {
 func (*ListAuditEventsResponse) ProtoMessage() {}
 
 func (x *ListAuditEventsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[45]
+	mi := &file_flotilla_v1_security_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3016,7 +3223,7 @@ func (x *ListAuditEventsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditEventsResponse.ProtoReflect.Descriptor instead.
 func (*ListAuditEventsResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{45}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ListAuditEventsResponse) GetEvents() []*AuditEvent {
@@ -3044,7 +3251,7 @@ type GetTopicUsageRequest struct {
 
 func (x *GetTopicUsageRequest) Reset() {
 	*x = GetTopicUsageRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[46]
+	mi := &file_flotilla_v1_security_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3056,7 +3263,7 @@ func (x *GetTopicUsageRequest) String() string {
 func (*GetTopicUsageRequest) ProtoMessage() {}
 
 func (x *GetTopicUsageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[46]
+	mi := &file_flotilla_v1_security_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3069,7 +3276,7 @@ func (x *GetTopicUsageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTopicUsageRequest.ProtoReflect.Descriptor instead.
 func (*GetTopicUsageRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{46}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *GetTopicUsageRequest) GetTopic() *TopicRef {
@@ -3100,7 +3307,7 @@ type TopicUsage struct {
 
 func (x *TopicUsage) Reset() {
 	*x = TopicUsage{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[47]
+	mi := &file_flotilla_v1_security_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3112,7 +3319,7 @@ func (x *TopicUsage) String() string {
 func (*TopicUsage) ProtoMessage() {}
 
 func (x *TopicUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[47]
+	mi := &file_flotilla_v1_security_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3125,7 +3332,7 @@ func (x *TopicUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicUsage.ProtoReflect.Descriptor instead.
 func (*TopicUsage) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{47}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *TopicUsage) GetUser() string {
@@ -3183,7 +3390,7 @@ type GetTopicUsageResponse struct {
 
 func (x *GetTopicUsageResponse) Reset() {
 	*x = GetTopicUsageResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[48]
+	mi := &file_flotilla_v1_security_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3195,7 +3402,7 @@ func (x *GetTopicUsageResponse) String() string {
 func (*GetTopicUsageResponse) ProtoMessage() {}
 
 func (x *GetTopicUsageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[48]
+	mi := &file_flotilla_v1_security_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3208,7 +3415,7 @@ func (x *GetTopicUsageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTopicUsageResponse.ProtoReflect.Descriptor instead.
 func (*GetTopicUsageResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{48}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *GetTopicUsageResponse) GetUsages() []*TopicUsage {
@@ -3234,8 +3441,10 @@ type ExportedSubject struct {
 	Grants []*Grant `protobuf:"bytes,2,rep,name=grants,proto3" json:"grants,omitempty"`
 	// Of a user: its roles, without "role:". An import does not require that they exist yet.
 	Roles []string `protobuf:"bytes,3,rep,name=roles,proto3" json:"roles,omitempty"`
-	// Absent: it has no password.
+	// Its SCRAM-SHA-256 credential. Absent: it has none.
 	Password *ExportedPassword `protobuf:"bytes,4,opt,name=password,proto3" json:"password,omitempty"`
+	// Its SCRAM-SHA-512 credential. An import below feature level 9 leaves it out. Absent: it has none.
+	PasswordSha512 *ExportedPassword `protobuf:"bytes,9,opt,name=password_sha512,json=passwordSha512,proto3" json:"password_sha512,omitempty"`
 	// Of a user: its API keys.
 	Keys []*ExportedApiKey `protobuf:"bytes,5,rep,name=keys,proto3" json:"keys,omitempty"`
 	// The limits that are set.
@@ -3250,7 +3459,7 @@ type ExportedSubject struct {
 
 func (x *ExportedSubject) Reset() {
 	*x = ExportedSubject{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[49]
+	mi := &file_flotilla_v1_security_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3262,7 +3471,7 @@ func (x *ExportedSubject) String() string {
 func (*ExportedSubject) ProtoMessage() {}
 
 func (x *ExportedSubject) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[49]
+	mi := &file_flotilla_v1_security_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3275,7 +3484,7 @@ func (x *ExportedSubject) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportedSubject.ProtoReflect.Descriptor instead.
 func (*ExportedSubject) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{49}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ExportedSubject) GetSubject() string {
@@ -3302,6 +3511,13 @@ func (x *ExportedSubject) GetRoles() []string {
 func (x *ExportedSubject) GetPassword() *ExportedPassword {
 	if x != nil {
 		return x.Password
+	}
+	return nil
+}
+
+func (x *ExportedSubject) GetPasswordSha512() *ExportedPassword {
+	if x != nil {
+		return x.PasswordSha512
 	}
 	return nil
 }
@@ -3334,16 +3550,16 @@ func (x *ExportedSubject) GetOriginClusterId() string {
 	return ""
 }
 
-// The SCRAM-SHA-256 credential of a password (RFC 7677).
+// The SCRAM credential of a password (RFC 5802).
 type ExportedPassword struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The salt.
 	Salt []byte `protobuf:"bytes,1,opt,name=salt,proto3" json:"salt,omitempty"`
 	// The iteration count of PBKDF2.
 	Iterations int32 `protobuf:"varint,2,opt,name=iterations,proto3" json:"iterations,omitempty"`
-	// StoredKey, 32 bytes.
+	// StoredKey, 32 or 64 bytes.
 	StoredKey []byte `protobuf:"bytes,3,opt,name=stored_key,json=storedKey,proto3" json:"stored_key,omitempty"`
-	// ServerKey, 32 bytes.
+	// ServerKey, 32 or 64 bytes.
 	ServerKey     []byte `protobuf:"bytes,4,opt,name=server_key,json=serverKey,proto3" json:"server_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3351,7 +3567,7 @@ type ExportedPassword struct {
 
 func (x *ExportedPassword) Reset() {
 	*x = ExportedPassword{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[50]
+	mi := &file_flotilla_v1_security_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3363,7 +3579,7 @@ func (x *ExportedPassword) String() string {
 func (*ExportedPassword) ProtoMessage() {}
 
 func (x *ExportedPassword) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[50]
+	mi := &file_flotilla_v1_security_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3376,7 +3592,7 @@ func (x *ExportedPassword) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportedPassword.ProtoReflect.Descriptor instead.
 func (*ExportedPassword) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{50}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ExportedPassword) GetSalt() []byte {
@@ -3422,7 +3638,7 @@ type ExportedApiKey struct {
 
 func (x *ExportedApiKey) Reset() {
 	*x = ExportedApiKey{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[51]
+	mi := &file_flotilla_v1_security_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3434,7 +3650,7 @@ func (x *ExportedApiKey) String() string {
 func (*ExportedApiKey) ProtoMessage() {}
 
 func (x *ExportedApiKey) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[51]
+	mi := &file_flotilla_v1_security_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3447,7 +3663,7 @@ func (x *ExportedApiKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportedApiKey.ProtoReflect.Descriptor instead.
 func (*ExportedApiKey) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{51}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ExportedApiKey) GetKeyId() string {
@@ -3487,7 +3703,7 @@ type ExportAccessRequest struct {
 
 func (x *ExportAccessRequest) Reset() {
 	*x = ExportAccessRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[52]
+	mi := &file_flotilla_v1_security_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3499,7 +3715,7 @@ func (x *ExportAccessRequest) String() string {
 func (*ExportAccessRequest) ProtoMessage() {}
 
 func (x *ExportAccessRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[52]
+	mi := &file_flotilla_v1_security_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3512,7 +3728,7 @@ func (x *ExportAccessRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportAccessRequest.ProtoReflect.Descriptor instead.
 func (*ExportAccessRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{52}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ExportAccessRequest) GetPageSize() int32 {
@@ -3552,7 +3768,7 @@ type ExportAccessResponse struct {
 
 func (x *ExportAccessResponse) Reset() {
 	*x = ExportAccessResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[53]
+	mi := &file_flotilla_v1_security_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3564,7 +3780,7 @@ func (x *ExportAccessResponse) String() string {
 func (*ExportAccessResponse) ProtoMessage() {}
 
 func (x *ExportAccessResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[53]
+	mi := &file_flotilla_v1_security_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3577,7 +3793,7 @@ func (x *ExportAccessResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportAccessResponse.ProtoReflect.Descriptor instead.
 func (*ExportAccessResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{53}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ExportAccessResponse) GetSubjects() []*ExportedSubject {
@@ -3618,7 +3834,7 @@ type ImportAccessRequest struct {
 
 func (x *ImportAccessRequest) Reset() {
 	*x = ImportAccessRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[54]
+	mi := &file_flotilla_v1_security_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3630,7 +3846,7 @@ func (x *ImportAccessRequest) String() string {
 func (*ImportAccessRequest) ProtoMessage() {}
 
 func (x *ImportAccessRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[54]
+	mi := &file_flotilla_v1_security_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3643,7 +3859,7 @@ func (x *ImportAccessRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportAccessRequest.ProtoReflect.Descriptor instead.
 func (*ImportAccessRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{54}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ImportAccessRequest) GetOriginClusterId() string {
@@ -3688,7 +3904,7 @@ type ImportAccessResponse struct {
 
 func (x *ImportAccessResponse) Reset() {
 	*x = ImportAccessResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[55]
+	mi := &file_flotilla_v1_security_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3700,7 +3916,7 @@ func (x *ImportAccessResponse) String() string {
 func (*ImportAccessResponse) ProtoMessage() {}
 
 func (x *ImportAccessResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[55]
+	mi := &file_flotilla_v1_security_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3713,7 +3929,7 @@ func (x *ImportAccessResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportAccessResponse.ProtoReflect.Descriptor instead.
 func (*ImportAccessResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{55}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ImportAccessResponse) GetChangedSubjects() []string {
@@ -3752,11 +3968,19 @@ const file_flotilla_v1_security_proto_rawDesc = "" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12#\n" +
 	"\rcredential_id\x18\x02 \x01(\tR\fcredentialId\x12\x1f\n" +
 	"\vlifetime_ms\x18\x03 \x01(\x03R\n" +
-	"lifetimeMs\"|\n" +
+	"lifetimeMs\"\xb7\x01\n" +
 	"\x11LoginScramRequest\x12!\n" +
 	"\fclient_first\x18\x01 \x01(\fR\vclientFirst\x12!\n" +
 	"\fserver_first\x18\x02 \x01(\fR\vserverFirst\x12!\n" +
-	"\fclient_final\x18\x03 \x01(\fR\vclientFinal\"t\n" +
+	"\fclient_final\x18\x03 \x01(\fR\vclientFinal\x129\n" +
+	"\tmechanism\x18\x04 \x01(\x0e2\x1b.flotilla.v1.ScramMechanismR\tmechanism\"\xa9\x01\n" +
+	"\x0fScramCredential\x129\n" +
+	"\tmechanism\x18\x01 \x01(\x0e2\x1b.flotilla.v1.ScramMechanismR\tmechanism\x12\x1e\n" +
+	"\n" +
+	"iterations\x18\x02 \x01(\x05R\n" +
+	"iterations\x12\x12\n" +
+	"\x04salt\x18\x03 \x01(\fR\x04salt\x12'\n" +
+	"\x0fsalted_password\x18\x04 \x01(\fR\x0esaltedPassword\"t\n" +
 	"\x12LoginScramResponse\x12%\n" +
 	"\x0eserver_message\x18\x01 \x01(\fR\rserverMessage\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12#\n" +
@@ -3780,31 +4004,34 @@ const file_flotilla_v1_security_proto_rawDesc = "" +
 	"\n" +
 	"request_id\x18\x02 \x01(\tR\trequestId\x12\x14\n" +
 	"\x05force\x18\x03 \x01(\bR\x05force\"\x14\n" +
-	"\x12UpdateAuthResponse\"\xa2\x01\n" +
+	"\x12UpdateAuthResponse\"\xed\x01\n" +
 	"\x04User\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05roles\x18\x02 \x03(\tR\x05roles\x12!\n" +
 	"\fpassword_set\x18\x03 \x01(\bR\vpasswordSet\x12'\n" +
 	"\x04keys\x18\x04 \x03(\v2\x13.flotilla.v1.ApiKeyR\x04keys\x12$\n" +
-	"\x0ecreate_time_ms\x18\x05 \x01(\x03R\fcreateTimeMs\"E\n" +
+	"\x0ecreate_time_ms\x18\x05 \x01(\x03R\fcreateTimeMs\x12I\n" +
+	"\x11scram_credentials\x18\x06 \x03(\v2\x1c.flotilla.v1.ScramCredentialR\x10scramCredentials\"E\n" +
 	"\x06ApiKey\x12\x15\n" +
 	"\x06key_id\x18\x01 \x01(\tR\x05keyId\x12$\n" +
-	"\x0ecreate_time_ms\x18\x02 \x01(\x03R\fcreateTimeMs\"x\n" +
+	"\x0ecreate_time_ms\x18\x02 \x01(\x03R\fcreateTimeMs\"\xc3\x01\n" +
 	"\x11CreateUserRequest\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x1a\n" +
 	"\bpassword\x18\x02 \x01(\tR\bpassword\x12\x14\n" +
 	"\x05roles\x18\x03 \x03(\tR\x05roles\x12\x1d\n" +
 	"\n" +
-	"request_id\x18\x04 \x01(\tR\trequestId\"0\n" +
+	"request_id\x18\x04 \x01(\tR\trequestId\x12I\n" +
+	"\x11scram_credentials\x18\x05 \x03(\v2\x1c.flotilla.v1.ScramCredentialR\x10scramCredentials\"0\n" +
 	"\x12CreateUserResponse\x12\x1a\n" +
-	"\bwarnings\x18\x01 \x03(\tR\bwarnings\"\xae\x01\n" +
+	"\bwarnings\x18\x01 \x03(\tR\bwarnings\"\xf9\x01\n" +
 	"\x11UpdateUserRequest\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x1f\n" +
 	"\bpassword\x18\x02 \x01(\tH\x00R\bpassword\x88\x01\x01\x12\x1b\n" +
 	"\tnew_roles\x18\x03 \x03(\tR\bnewRoles\x12\x1b\n" +
 	"\told_roles\x18\x04 \x03(\tR\boldRoles\x12\x1d\n" +
 	"\n" +
-	"request_id\x18\x05 \x01(\tR\trequestIdB\v\n" +
+	"request_id\x18\x05 \x01(\tR\trequestId\x12I\n" +
+	"\x11scram_credentials\x18\x06 \x03(\v2\x1c.flotilla.v1.ScramCredentialR\x10scramCredentialsB\v\n" +
 	"\t_password\"0\n" +
 	"\x12UpdateUserResponse\x12\x1a\n" +
 	"\bwarnings\x18\x01 \x03(\tR\bwarnings\"F\n" +
@@ -3831,13 +4058,14 @@ const file_flotilla_v1_security_proto_rawDesc = "" +
 	"\x06key_id\x18\x02 \x01(\tR\x05keyId\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x03 \x01(\tR\trequestId\"\x16\n" +
-	"\x14DeleteApiKeyResponse\"\xa3\x01\n" +
+	"\x14DeleteApiKeyResponse\"\xb9\x01\n" +
 	"\x05Grant\x12+\n" +
 	"\x06action\x18\x01 \x01(\x0e2\x13.flotilla.v1.ActionR\x06action\x12-\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x19.flotilla.v1.ResourceKindR\x04kind\x12\x12\n" +
 	"\x04name\x18\x03 \x01(\tR\x04name\x12\x16\n" +
 	"\x06prefix\x18\x04 \x01(\bR\x06prefix\x12\x12\n" +
-	"\x04deny\x18\x05 \x01(\bR\x04deny\"\x8d\x01\n" +
+	"\x04deny\x18\x05 \x01(\bR\x04deny\x12\x14\n" +
+	"\x05kafka\x18\x06 \x01(\bR\x05kafka\"\x8d\x01\n" +
 	"\x10AddGrantsRequest\x12\x18\n" +
 	"\asubject\x18\x01 \x01(\tR\asubject\x12*\n" +
 	"\x06grants\x18\x02 \x03(\v2\x12.flotilla.v1.GrantR\x06grants\x12\x14\n" +
@@ -3863,13 +4091,15 @@ const file_flotilla_v1_security_proto_rawDesc = "" +
 	"\x0fdangling_grants\x18\x03 \x03(\v2\x12.flotilla.v1.GrantR\x0edanglingGrants\"t\n" +
 	"\x12ListGrantsResponse\x126\n" +
 	"\bsubjects\x18\x01 \x03(\v2\x1a.flotilla.v1.SubjectGrantsR\bsubjects\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"T\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"~\n" +
 	"\x12CheckAccessRequest\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12*\n" +
-	"\x06wanted\x18\x02 \x01(\v2\x12.flotilla.v1.GrantR\x06wanted\"Q\n" +
+	"\x06wanted\x18\x02 \x01(\v2\x12.flotilla.v1.GrantR\x06wanted\x12(\n" +
+	"\x05batch\x18\x03 \x03(\v2\x12.flotilla.v1.GrantR\x05batch\"v\n" +
 	"\x13CheckAccessResponse\x12\x18\n" +
 	"\aallowed\x18\x01 \x01(\bR\aallowed\x12 \n" +
-	"\vexplanation\x18\x02 \x01(\tR\vexplanation\"\x9d\x02\n" +
+	"\vexplanation\x18\x02 \x01(\tR\vexplanation\x12#\n" +
+	"\rbatch_allowed\x18\x03 \x03(\bR\fbatchAllowed\"\x9d\x02\n" +
 	"\x05Quota\x122\n" +
 	"\x13in_bytes_per_second\x18\x01 \x01(\x03H\x00R\x10inBytesPerSecond\x88\x01\x01\x124\n" +
 	"\x14out_bytes_per_second\x18\x02 \x01(\x03H\x01R\x11outBytesPerSecond\x88\x01\x01\x12-\n" +
@@ -3928,12 +4158,13 @@ const file_flotilla_v1_security_proto_rawDesc = "" +
 	"lastTimeMs\"t\n" +
 	"\x15GetTopicUsageResponse\x12/\n" +
 	"\x06usages\x18\x01 \x03(\v2\x17.flotilla.v1.TopicUsageR\x06usages\x12*\n" +
-	"\x11recorded_since_ms\x18\x02 \x01(\x03R\x0frecordedSinceMs\"\xd5\x02\n" +
+	"\x11recorded_since_ms\x18\x02 \x01(\x03R\x0frecordedSinceMs\"\x9d\x03\n" +
 	"\x0fExportedSubject\x12\x18\n" +
 	"\asubject\x18\x01 \x01(\tR\asubject\x12*\n" +
 	"\x06grants\x18\x02 \x03(\v2\x12.flotilla.v1.GrantR\x06grants\x12\x14\n" +
 	"\x05roles\x18\x03 \x03(\tR\x05roles\x129\n" +
-	"\bpassword\x18\x04 \x01(\v2\x1d.flotilla.v1.ExportedPasswordR\bpassword\x12/\n" +
+	"\bpassword\x18\x04 \x01(\v2\x1d.flotilla.v1.ExportedPasswordR\bpassword\x12F\n" +
+	"\x0fpassword_sha512\x18\t \x01(\v2\x1d.flotilla.v1.ExportedPasswordR\x0epasswordSha512\x12/\n" +
 	"\x04keys\x18\x05 \x03(\v2\x1b.flotilla.v1.ExportedApiKeyR\x04keys\x12(\n" +
 	"\x05quota\x18\x06 \x01(\v2\x12.flotilla.v1.QuotaR\x05quota\x12$\n" +
 	"\x0ecreate_time_ms\x18\a \x01(\x03R\fcreateTimeMs\x12*\n" +
@@ -3967,12 +4198,16 @@ const file_flotilla_v1_security_proto_rawDesc = "" +
 	"\rkeep_existing\x18\x04 \x01(\bR\fkeepExisting\"l\n" +
 	"\x14ImportAccessResponse\x12)\n" +
 	"\x10changed_subjects\x18\x01 \x03(\tR\x0fchangedSubjects\x12)\n" +
-	"\x10skipped_subjects\x18\x02 \x03(\tR\x0fskippedSubjects*_\n" +
+	"\x10skipped_subjects\x18\x02 \x03(\tR\x0fskippedSubjects*k\n" +
+	"\x0eScramMechanism\x12\x1f\n" +
+	"\x1bSCRAM_MECHANISM_UNSPECIFIED\x10\x00\x12\x1b\n" +
+	"\x17SCRAM_MECHANISM_SHA_256\x10\x01\x12\x1b\n" +
+	"\x17SCRAM_MECHANISM_SHA_512\x10\x02*_\n" +
 	"\bAuthMode\x12\x19\n" +
 	"\x15AUTH_MODE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rAUTH_MODE_OFF\x10\x01\x12\x13\n" +
 	"\x0fAUTH_MODE_TRIAL\x10\x02\x12\x10\n" +
-	"\fAUTH_MODE_ON\x10\x03*\xba\x01\n" +
+	"\fAUTH_MODE_ON\x10\x03*\xa9\x02\n" +
 	"\x06Action\x12\x16\n" +
 	"\x12ACTION_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vACTION_READ\x10\x01\x12\x10\n" +
@@ -3982,7 +4217,12 @@ const file_flotilla_v1_security_proto_rawDesc = "" +
 	"\rACTION_DELETE\x10\x05\x12\x10\n" +
 	"\fACTION_ALTER\x10\x06\x12\x10\n" +
 	"\fACTION_ADMIN\x10\a\x12\x16\n" +
-	"\x12ACTION_IMPERSONATE\x10\b*\xe7\x01\n" +
+	"\x12ACTION_IMPERSONATE\x10\b\x12\x1b\n" +
+	"\x17ACTION_DESCRIBE_CONFIGS\x10\t\x12\x18\n" +
+	"\x14ACTION_ALTER_CONFIGS\x10\n" +
+	"\x12\x1b\n" +
+	"\x17ACTION_IDEMPOTENT_WRITE\x10\v\x12\x19\n" +
+	"\x15ACTION_CLUSTER_ACTION\x10\f*\xe7\x01\n" +
 	"\fResourceKind\x12\x1d\n" +
 	"\x19RESOURCE_KIND_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13RESOURCE_KIND_TOPIC\x10\x01\x12\x17\n" +
@@ -4043,149 +4283,158 @@ func file_flotilla_v1_security_proto_rawDescGZIP() []byte {
 	return file_flotilla_v1_security_proto_rawDescData
 }
 
-var file_flotilla_v1_security_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_flotilla_v1_security_proto_msgTypes = make([]protoimpl.MessageInfo, 56)
+var file_flotilla_v1_security_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
+var file_flotilla_v1_security_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
 var file_flotilla_v1_security_proto_goTypes = []any{
-	(AuthMode)(0),                   // 0: flotilla.v1.AuthMode
-	(Action)(0),                     // 1: flotilla.v1.Action
-	(ResourceKind)(0),               // 2: flotilla.v1.ResourceKind
-	(AuditKind)(0),                  // 3: flotilla.v1.AuditKind
-	(*LoginRequest)(nil),            // 4: flotilla.v1.LoginRequest
-	(*LoginResponse)(nil),           // 5: flotilla.v1.LoginResponse
-	(*AuthenticateRequest)(nil),     // 6: flotilla.v1.AuthenticateRequest
-	(*AuthenticateResponse)(nil),    // 7: flotilla.v1.AuthenticateResponse
-	(*LoginScramRequest)(nil),       // 8: flotilla.v1.LoginScramRequest
-	(*LoginScramResponse)(nil),      // 9: flotilla.v1.LoginScramResponse
-	(*GetIdentityRequest)(nil),      // 10: flotilla.v1.GetIdentityRequest
-	(*GetIdentityResponse)(nil),     // 11: flotilla.v1.GetIdentityResponse
-	(*AuthSettings)(nil),            // 12: flotilla.v1.AuthSettings
-	(*GetAuthRequest)(nil),          // 13: flotilla.v1.GetAuthRequest
-	(*GetAuthResponse)(nil),         // 14: flotilla.v1.GetAuthResponse
-	(*UpdateAuthRequest)(nil),       // 15: flotilla.v1.UpdateAuthRequest
-	(*UpdateAuthResponse)(nil),      // 16: flotilla.v1.UpdateAuthResponse
-	(*User)(nil),                    // 17: flotilla.v1.User
-	(*ApiKey)(nil),                  // 18: flotilla.v1.ApiKey
-	(*CreateUserRequest)(nil),       // 19: flotilla.v1.CreateUserRequest
-	(*CreateUserResponse)(nil),      // 20: flotilla.v1.CreateUserResponse
-	(*UpdateUserRequest)(nil),       // 21: flotilla.v1.UpdateUserRequest
-	(*UpdateUserResponse)(nil),      // 22: flotilla.v1.UpdateUserResponse
-	(*DeleteUserRequest)(nil),       // 23: flotilla.v1.DeleteUserRequest
-	(*DeleteUserResponse)(nil),      // 24: flotilla.v1.DeleteUserResponse
-	(*ListUsersRequest)(nil),        // 25: flotilla.v1.ListUsersRequest
-	(*ListUsersResponse)(nil),       // 26: flotilla.v1.ListUsersResponse
-	(*CreateApiKeyRequest)(nil),     // 27: flotilla.v1.CreateApiKeyRequest
-	(*CreateApiKeyResponse)(nil),    // 28: flotilla.v1.CreateApiKeyResponse
-	(*DeleteApiKeyRequest)(nil),     // 29: flotilla.v1.DeleteApiKeyRequest
-	(*DeleteApiKeyResponse)(nil),    // 30: flotilla.v1.DeleteApiKeyResponse
-	(*Grant)(nil),                   // 31: flotilla.v1.Grant
-	(*AddGrantsRequest)(nil),        // 32: flotilla.v1.AddGrantsRequest
-	(*AddGrantsResponse)(nil),       // 33: flotilla.v1.AddGrantsResponse
-	(*RemoveGrantsRequest)(nil),     // 34: flotilla.v1.RemoveGrantsRequest
-	(*RemoveGrantsResponse)(nil),    // 35: flotilla.v1.RemoveGrantsResponse
-	(*ListGrantsRequest)(nil),       // 36: flotilla.v1.ListGrantsRequest
-	(*SubjectGrants)(nil),           // 37: flotilla.v1.SubjectGrants
-	(*ListGrantsResponse)(nil),      // 38: flotilla.v1.ListGrantsResponse
-	(*CheckAccessRequest)(nil),      // 39: flotilla.v1.CheckAccessRequest
-	(*CheckAccessResponse)(nil),     // 40: flotilla.v1.CheckAccessResponse
-	(*Quota)(nil),                   // 41: flotilla.v1.Quota
-	(*SetQuotaRequest)(nil),         // 42: flotilla.v1.SetQuotaRequest
-	(*SetQuotaResponse)(nil),        // 43: flotilla.v1.SetQuotaResponse
-	(*ListQuotasRequest)(nil),       // 44: flotilla.v1.ListQuotasRequest
-	(*UserQuota)(nil),               // 45: flotilla.v1.UserQuota
-	(*ListQuotasResponse)(nil),      // 46: flotilla.v1.ListQuotasResponse
-	(*AuditEvent)(nil),              // 47: flotilla.v1.AuditEvent
-	(*ListAuditEventsRequest)(nil),  // 48: flotilla.v1.ListAuditEventsRequest
-	(*ListAuditEventsResponse)(nil), // 49: flotilla.v1.ListAuditEventsResponse
-	(*GetTopicUsageRequest)(nil),    // 50: flotilla.v1.GetTopicUsageRequest
-	(*TopicUsage)(nil),              // 51: flotilla.v1.TopicUsage
-	(*GetTopicUsageResponse)(nil),   // 52: flotilla.v1.GetTopicUsageResponse
-	(*ExportedSubject)(nil),         // 53: flotilla.v1.ExportedSubject
-	(*ExportedPassword)(nil),        // 54: flotilla.v1.ExportedPassword
-	(*ExportedApiKey)(nil),          // 55: flotilla.v1.ExportedApiKey
-	(*ExportAccessRequest)(nil),     // 56: flotilla.v1.ExportAccessRequest
-	(*ExportAccessResponse)(nil),    // 57: flotilla.v1.ExportAccessResponse
-	(*ImportAccessRequest)(nil),     // 58: flotilla.v1.ImportAccessRequest
-	(*ImportAccessResponse)(nil),    // 59: flotilla.v1.ImportAccessResponse
-	(*TopicRef)(nil),                // 60: flotilla.v1.TopicRef
+	(ScramMechanism)(0),             // 0: flotilla.v1.ScramMechanism
+	(AuthMode)(0),                   // 1: flotilla.v1.AuthMode
+	(Action)(0),                     // 2: flotilla.v1.Action
+	(ResourceKind)(0),               // 3: flotilla.v1.ResourceKind
+	(AuditKind)(0),                  // 4: flotilla.v1.AuditKind
+	(*LoginRequest)(nil),            // 5: flotilla.v1.LoginRequest
+	(*LoginResponse)(nil),           // 6: flotilla.v1.LoginResponse
+	(*AuthenticateRequest)(nil),     // 7: flotilla.v1.AuthenticateRequest
+	(*AuthenticateResponse)(nil),    // 8: flotilla.v1.AuthenticateResponse
+	(*LoginScramRequest)(nil),       // 9: flotilla.v1.LoginScramRequest
+	(*ScramCredential)(nil),         // 10: flotilla.v1.ScramCredential
+	(*LoginScramResponse)(nil),      // 11: flotilla.v1.LoginScramResponse
+	(*GetIdentityRequest)(nil),      // 12: flotilla.v1.GetIdentityRequest
+	(*GetIdentityResponse)(nil),     // 13: flotilla.v1.GetIdentityResponse
+	(*AuthSettings)(nil),            // 14: flotilla.v1.AuthSettings
+	(*GetAuthRequest)(nil),          // 15: flotilla.v1.GetAuthRequest
+	(*GetAuthResponse)(nil),         // 16: flotilla.v1.GetAuthResponse
+	(*UpdateAuthRequest)(nil),       // 17: flotilla.v1.UpdateAuthRequest
+	(*UpdateAuthResponse)(nil),      // 18: flotilla.v1.UpdateAuthResponse
+	(*User)(nil),                    // 19: flotilla.v1.User
+	(*ApiKey)(nil),                  // 20: flotilla.v1.ApiKey
+	(*CreateUserRequest)(nil),       // 21: flotilla.v1.CreateUserRequest
+	(*CreateUserResponse)(nil),      // 22: flotilla.v1.CreateUserResponse
+	(*UpdateUserRequest)(nil),       // 23: flotilla.v1.UpdateUserRequest
+	(*UpdateUserResponse)(nil),      // 24: flotilla.v1.UpdateUserResponse
+	(*DeleteUserRequest)(nil),       // 25: flotilla.v1.DeleteUserRequest
+	(*DeleteUserResponse)(nil),      // 26: flotilla.v1.DeleteUserResponse
+	(*ListUsersRequest)(nil),        // 27: flotilla.v1.ListUsersRequest
+	(*ListUsersResponse)(nil),       // 28: flotilla.v1.ListUsersResponse
+	(*CreateApiKeyRequest)(nil),     // 29: flotilla.v1.CreateApiKeyRequest
+	(*CreateApiKeyResponse)(nil),    // 30: flotilla.v1.CreateApiKeyResponse
+	(*DeleteApiKeyRequest)(nil),     // 31: flotilla.v1.DeleteApiKeyRequest
+	(*DeleteApiKeyResponse)(nil),    // 32: flotilla.v1.DeleteApiKeyResponse
+	(*Grant)(nil),                   // 33: flotilla.v1.Grant
+	(*AddGrantsRequest)(nil),        // 34: flotilla.v1.AddGrantsRequest
+	(*AddGrantsResponse)(nil),       // 35: flotilla.v1.AddGrantsResponse
+	(*RemoveGrantsRequest)(nil),     // 36: flotilla.v1.RemoveGrantsRequest
+	(*RemoveGrantsResponse)(nil),    // 37: flotilla.v1.RemoveGrantsResponse
+	(*ListGrantsRequest)(nil),       // 38: flotilla.v1.ListGrantsRequest
+	(*SubjectGrants)(nil),           // 39: flotilla.v1.SubjectGrants
+	(*ListGrantsResponse)(nil),      // 40: flotilla.v1.ListGrantsResponse
+	(*CheckAccessRequest)(nil),      // 41: flotilla.v1.CheckAccessRequest
+	(*CheckAccessResponse)(nil),     // 42: flotilla.v1.CheckAccessResponse
+	(*Quota)(nil),                   // 43: flotilla.v1.Quota
+	(*SetQuotaRequest)(nil),         // 44: flotilla.v1.SetQuotaRequest
+	(*SetQuotaResponse)(nil),        // 45: flotilla.v1.SetQuotaResponse
+	(*ListQuotasRequest)(nil),       // 46: flotilla.v1.ListQuotasRequest
+	(*UserQuota)(nil),               // 47: flotilla.v1.UserQuota
+	(*ListQuotasResponse)(nil),      // 48: flotilla.v1.ListQuotasResponse
+	(*AuditEvent)(nil),              // 49: flotilla.v1.AuditEvent
+	(*ListAuditEventsRequest)(nil),  // 50: flotilla.v1.ListAuditEventsRequest
+	(*ListAuditEventsResponse)(nil), // 51: flotilla.v1.ListAuditEventsResponse
+	(*GetTopicUsageRequest)(nil),    // 52: flotilla.v1.GetTopicUsageRequest
+	(*TopicUsage)(nil),              // 53: flotilla.v1.TopicUsage
+	(*GetTopicUsageResponse)(nil),   // 54: flotilla.v1.GetTopicUsageResponse
+	(*ExportedSubject)(nil),         // 55: flotilla.v1.ExportedSubject
+	(*ExportedPassword)(nil),        // 56: flotilla.v1.ExportedPassword
+	(*ExportedApiKey)(nil),          // 57: flotilla.v1.ExportedApiKey
+	(*ExportAccessRequest)(nil),     // 58: flotilla.v1.ExportAccessRequest
+	(*ExportAccessResponse)(nil),    // 59: flotilla.v1.ExportAccessResponse
+	(*ImportAccessRequest)(nil),     // 60: flotilla.v1.ImportAccessRequest
+	(*ImportAccessResponse)(nil),    // 61: flotilla.v1.ImportAccessResponse
+	(*TopicRef)(nil),                // 62: flotilla.v1.TopicRef
 }
 var file_flotilla_v1_security_proto_depIdxs = []int32{
-	0,  // 0: flotilla.v1.GetIdentityResponse.mode:type_name -> flotilla.v1.AuthMode
-	31, // 1: flotilla.v1.GetIdentityResponse.grants:type_name -> flotilla.v1.Grant
-	0,  // 2: flotilla.v1.AuthSettings.mode:type_name -> flotilla.v1.AuthMode
-	12, // 3: flotilla.v1.GetAuthResponse.settings:type_name -> flotilla.v1.AuthSettings
-	12, // 4: flotilla.v1.UpdateAuthRequest.settings:type_name -> flotilla.v1.AuthSettings
-	18, // 5: flotilla.v1.User.keys:type_name -> flotilla.v1.ApiKey
-	17, // 6: flotilla.v1.ListUsersResponse.users:type_name -> flotilla.v1.User
-	1,  // 7: flotilla.v1.Grant.action:type_name -> flotilla.v1.Action
-	2,  // 8: flotilla.v1.Grant.kind:type_name -> flotilla.v1.ResourceKind
-	31, // 9: flotilla.v1.AddGrantsRequest.grants:type_name -> flotilla.v1.Grant
-	31, // 10: flotilla.v1.RemoveGrantsRequest.grants:type_name -> flotilla.v1.Grant
-	31, // 11: flotilla.v1.SubjectGrants.grants:type_name -> flotilla.v1.Grant
-	31, // 12: flotilla.v1.SubjectGrants.dangling_grants:type_name -> flotilla.v1.Grant
-	37, // 13: flotilla.v1.ListGrantsResponse.subjects:type_name -> flotilla.v1.SubjectGrants
-	31, // 14: flotilla.v1.CheckAccessRequest.wanted:type_name -> flotilla.v1.Grant
-	41, // 15: flotilla.v1.SetQuotaRequest.quota:type_name -> flotilla.v1.Quota
-	41, // 16: flotilla.v1.UserQuota.quota:type_name -> flotilla.v1.Quota
-	45, // 17: flotilla.v1.ListQuotasResponse.quotas:type_name -> flotilla.v1.UserQuota
-	3,  // 18: flotilla.v1.AuditEvent.kind:type_name -> flotilla.v1.AuditKind
-	47, // 19: flotilla.v1.ListAuditEventsResponse.events:type_name -> flotilla.v1.AuditEvent
-	60, // 20: flotilla.v1.GetTopicUsageRequest.topic:type_name -> flotilla.v1.TopicRef
-	51, // 21: flotilla.v1.GetTopicUsageResponse.usages:type_name -> flotilla.v1.TopicUsage
-	31, // 22: flotilla.v1.ExportedSubject.grants:type_name -> flotilla.v1.Grant
-	54, // 23: flotilla.v1.ExportedSubject.password:type_name -> flotilla.v1.ExportedPassword
-	55, // 24: flotilla.v1.ExportedSubject.keys:type_name -> flotilla.v1.ExportedApiKey
-	41, // 25: flotilla.v1.ExportedSubject.quota:type_name -> flotilla.v1.Quota
-	53, // 26: flotilla.v1.ExportAccessResponse.subjects:type_name -> flotilla.v1.ExportedSubject
-	53, // 27: flotilla.v1.ImportAccessRequest.subjects:type_name -> flotilla.v1.ExportedSubject
-	4,  // 28: flotilla.v1.LoginService.Login:input_type -> flotilla.v1.LoginRequest
-	6,  // 29: flotilla.v1.LoginService.Authenticate:input_type -> flotilla.v1.AuthenticateRequest
-	8,  // 30: flotilla.v1.LoginService.LoginScram:input_type -> flotilla.v1.LoginScramRequest
-	10, // 31: flotilla.v1.LoginService.GetIdentity:input_type -> flotilla.v1.GetIdentityRequest
-	13, // 32: flotilla.v1.SecurityService.GetAuth:input_type -> flotilla.v1.GetAuthRequest
-	15, // 33: flotilla.v1.SecurityService.UpdateAuth:input_type -> flotilla.v1.UpdateAuthRequest
-	19, // 34: flotilla.v1.SecurityService.CreateUser:input_type -> flotilla.v1.CreateUserRequest
-	21, // 35: flotilla.v1.SecurityService.UpdateUser:input_type -> flotilla.v1.UpdateUserRequest
-	23, // 36: flotilla.v1.SecurityService.DeleteUser:input_type -> flotilla.v1.DeleteUserRequest
-	25, // 37: flotilla.v1.SecurityService.ListUsers:input_type -> flotilla.v1.ListUsersRequest
-	27, // 38: flotilla.v1.SecurityService.CreateApiKey:input_type -> flotilla.v1.CreateApiKeyRequest
-	29, // 39: flotilla.v1.SecurityService.DeleteApiKey:input_type -> flotilla.v1.DeleteApiKeyRequest
-	32, // 40: flotilla.v1.SecurityService.AddGrants:input_type -> flotilla.v1.AddGrantsRequest
-	34, // 41: flotilla.v1.SecurityService.RemoveGrants:input_type -> flotilla.v1.RemoveGrantsRequest
-	36, // 42: flotilla.v1.SecurityService.ListGrants:input_type -> flotilla.v1.ListGrantsRequest
-	39, // 43: flotilla.v1.SecurityService.CheckAccess:input_type -> flotilla.v1.CheckAccessRequest
-	42, // 44: flotilla.v1.SecurityService.SetQuota:input_type -> flotilla.v1.SetQuotaRequest
-	44, // 45: flotilla.v1.SecurityService.ListQuotas:input_type -> flotilla.v1.ListQuotasRequest
-	48, // 46: flotilla.v1.SecurityService.ListAuditEvents:input_type -> flotilla.v1.ListAuditEventsRequest
-	50, // 47: flotilla.v1.SecurityService.GetTopicUsage:input_type -> flotilla.v1.GetTopicUsageRequest
-	56, // 48: flotilla.v1.SecurityService.ExportAccess:input_type -> flotilla.v1.ExportAccessRequest
-	58, // 49: flotilla.v1.SecurityService.ImportAccess:input_type -> flotilla.v1.ImportAccessRequest
-	5,  // 50: flotilla.v1.LoginService.Login:output_type -> flotilla.v1.LoginResponse
-	7,  // 51: flotilla.v1.LoginService.Authenticate:output_type -> flotilla.v1.AuthenticateResponse
-	9,  // 52: flotilla.v1.LoginService.LoginScram:output_type -> flotilla.v1.LoginScramResponse
-	11, // 53: flotilla.v1.LoginService.GetIdentity:output_type -> flotilla.v1.GetIdentityResponse
-	14, // 54: flotilla.v1.SecurityService.GetAuth:output_type -> flotilla.v1.GetAuthResponse
-	16, // 55: flotilla.v1.SecurityService.UpdateAuth:output_type -> flotilla.v1.UpdateAuthResponse
-	20, // 56: flotilla.v1.SecurityService.CreateUser:output_type -> flotilla.v1.CreateUserResponse
-	22, // 57: flotilla.v1.SecurityService.UpdateUser:output_type -> flotilla.v1.UpdateUserResponse
-	24, // 58: flotilla.v1.SecurityService.DeleteUser:output_type -> flotilla.v1.DeleteUserResponse
-	26, // 59: flotilla.v1.SecurityService.ListUsers:output_type -> flotilla.v1.ListUsersResponse
-	28, // 60: flotilla.v1.SecurityService.CreateApiKey:output_type -> flotilla.v1.CreateApiKeyResponse
-	30, // 61: flotilla.v1.SecurityService.DeleteApiKey:output_type -> flotilla.v1.DeleteApiKeyResponse
-	33, // 62: flotilla.v1.SecurityService.AddGrants:output_type -> flotilla.v1.AddGrantsResponse
-	35, // 63: flotilla.v1.SecurityService.RemoveGrants:output_type -> flotilla.v1.RemoveGrantsResponse
-	38, // 64: flotilla.v1.SecurityService.ListGrants:output_type -> flotilla.v1.ListGrantsResponse
-	40, // 65: flotilla.v1.SecurityService.CheckAccess:output_type -> flotilla.v1.CheckAccessResponse
-	43, // 66: flotilla.v1.SecurityService.SetQuota:output_type -> flotilla.v1.SetQuotaResponse
-	46, // 67: flotilla.v1.SecurityService.ListQuotas:output_type -> flotilla.v1.ListQuotasResponse
-	49, // 68: flotilla.v1.SecurityService.ListAuditEvents:output_type -> flotilla.v1.ListAuditEventsResponse
-	52, // 69: flotilla.v1.SecurityService.GetTopicUsage:output_type -> flotilla.v1.GetTopicUsageResponse
-	57, // 70: flotilla.v1.SecurityService.ExportAccess:output_type -> flotilla.v1.ExportAccessResponse
-	59, // 71: flotilla.v1.SecurityService.ImportAccess:output_type -> flotilla.v1.ImportAccessResponse
-	50, // [50:72] is the sub-list for method output_type
-	28, // [28:50] is the sub-list for method input_type
-	28, // [28:28] is the sub-list for extension type_name
-	28, // [28:28] is the sub-list for extension extendee
-	0,  // [0:28] is the sub-list for field type_name
+	0,  // 0: flotilla.v1.LoginScramRequest.mechanism:type_name -> flotilla.v1.ScramMechanism
+	0,  // 1: flotilla.v1.ScramCredential.mechanism:type_name -> flotilla.v1.ScramMechanism
+	1,  // 2: flotilla.v1.GetIdentityResponse.mode:type_name -> flotilla.v1.AuthMode
+	33, // 3: flotilla.v1.GetIdentityResponse.grants:type_name -> flotilla.v1.Grant
+	1,  // 4: flotilla.v1.AuthSettings.mode:type_name -> flotilla.v1.AuthMode
+	14, // 5: flotilla.v1.GetAuthResponse.settings:type_name -> flotilla.v1.AuthSettings
+	14, // 6: flotilla.v1.UpdateAuthRequest.settings:type_name -> flotilla.v1.AuthSettings
+	20, // 7: flotilla.v1.User.keys:type_name -> flotilla.v1.ApiKey
+	10, // 8: flotilla.v1.User.scram_credentials:type_name -> flotilla.v1.ScramCredential
+	10, // 9: flotilla.v1.CreateUserRequest.scram_credentials:type_name -> flotilla.v1.ScramCredential
+	10, // 10: flotilla.v1.UpdateUserRequest.scram_credentials:type_name -> flotilla.v1.ScramCredential
+	19, // 11: flotilla.v1.ListUsersResponse.users:type_name -> flotilla.v1.User
+	2,  // 12: flotilla.v1.Grant.action:type_name -> flotilla.v1.Action
+	3,  // 13: flotilla.v1.Grant.kind:type_name -> flotilla.v1.ResourceKind
+	33, // 14: flotilla.v1.AddGrantsRequest.grants:type_name -> flotilla.v1.Grant
+	33, // 15: flotilla.v1.RemoveGrantsRequest.grants:type_name -> flotilla.v1.Grant
+	33, // 16: flotilla.v1.SubjectGrants.grants:type_name -> flotilla.v1.Grant
+	33, // 17: flotilla.v1.SubjectGrants.dangling_grants:type_name -> flotilla.v1.Grant
+	39, // 18: flotilla.v1.ListGrantsResponse.subjects:type_name -> flotilla.v1.SubjectGrants
+	33, // 19: flotilla.v1.CheckAccessRequest.wanted:type_name -> flotilla.v1.Grant
+	33, // 20: flotilla.v1.CheckAccessRequest.batch:type_name -> flotilla.v1.Grant
+	43, // 21: flotilla.v1.SetQuotaRequest.quota:type_name -> flotilla.v1.Quota
+	43, // 22: flotilla.v1.UserQuota.quota:type_name -> flotilla.v1.Quota
+	47, // 23: flotilla.v1.ListQuotasResponse.quotas:type_name -> flotilla.v1.UserQuota
+	4,  // 24: flotilla.v1.AuditEvent.kind:type_name -> flotilla.v1.AuditKind
+	49, // 25: flotilla.v1.ListAuditEventsResponse.events:type_name -> flotilla.v1.AuditEvent
+	62, // 26: flotilla.v1.GetTopicUsageRequest.topic:type_name -> flotilla.v1.TopicRef
+	53, // 27: flotilla.v1.GetTopicUsageResponse.usages:type_name -> flotilla.v1.TopicUsage
+	33, // 28: flotilla.v1.ExportedSubject.grants:type_name -> flotilla.v1.Grant
+	56, // 29: flotilla.v1.ExportedSubject.password:type_name -> flotilla.v1.ExportedPassword
+	56, // 30: flotilla.v1.ExportedSubject.password_sha512:type_name -> flotilla.v1.ExportedPassword
+	57, // 31: flotilla.v1.ExportedSubject.keys:type_name -> flotilla.v1.ExportedApiKey
+	43, // 32: flotilla.v1.ExportedSubject.quota:type_name -> flotilla.v1.Quota
+	55, // 33: flotilla.v1.ExportAccessResponse.subjects:type_name -> flotilla.v1.ExportedSubject
+	55, // 34: flotilla.v1.ImportAccessRequest.subjects:type_name -> flotilla.v1.ExportedSubject
+	5,  // 35: flotilla.v1.LoginService.Login:input_type -> flotilla.v1.LoginRequest
+	7,  // 36: flotilla.v1.LoginService.Authenticate:input_type -> flotilla.v1.AuthenticateRequest
+	9,  // 37: flotilla.v1.LoginService.LoginScram:input_type -> flotilla.v1.LoginScramRequest
+	12, // 38: flotilla.v1.LoginService.GetIdentity:input_type -> flotilla.v1.GetIdentityRequest
+	15, // 39: flotilla.v1.SecurityService.GetAuth:input_type -> flotilla.v1.GetAuthRequest
+	17, // 40: flotilla.v1.SecurityService.UpdateAuth:input_type -> flotilla.v1.UpdateAuthRequest
+	21, // 41: flotilla.v1.SecurityService.CreateUser:input_type -> flotilla.v1.CreateUserRequest
+	23, // 42: flotilla.v1.SecurityService.UpdateUser:input_type -> flotilla.v1.UpdateUserRequest
+	25, // 43: flotilla.v1.SecurityService.DeleteUser:input_type -> flotilla.v1.DeleteUserRequest
+	27, // 44: flotilla.v1.SecurityService.ListUsers:input_type -> flotilla.v1.ListUsersRequest
+	29, // 45: flotilla.v1.SecurityService.CreateApiKey:input_type -> flotilla.v1.CreateApiKeyRequest
+	31, // 46: flotilla.v1.SecurityService.DeleteApiKey:input_type -> flotilla.v1.DeleteApiKeyRequest
+	34, // 47: flotilla.v1.SecurityService.AddGrants:input_type -> flotilla.v1.AddGrantsRequest
+	36, // 48: flotilla.v1.SecurityService.RemoveGrants:input_type -> flotilla.v1.RemoveGrantsRequest
+	38, // 49: flotilla.v1.SecurityService.ListGrants:input_type -> flotilla.v1.ListGrantsRequest
+	41, // 50: flotilla.v1.SecurityService.CheckAccess:input_type -> flotilla.v1.CheckAccessRequest
+	44, // 51: flotilla.v1.SecurityService.SetQuota:input_type -> flotilla.v1.SetQuotaRequest
+	46, // 52: flotilla.v1.SecurityService.ListQuotas:input_type -> flotilla.v1.ListQuotasRequest
+	50, // 53: flotilla.v1.SecurityService.ListAuditEvents:input_type -> flotilla.v1.ListAuditEventsRequest
+	52, // 54: flotilla.v1.SecurityService.GetTopicUsage:input_type -> flotilla.v1.GetTopicUsageRequest
+	58, // 55: flotilla.v1.SecurityService.ExportAccess:input_type -> flotilla.v1.ExportAccessRequest
+	60, // 56: flotilla.v1.SecurityService.ImportAccess:input_type -> flotilla.v1.ImportAccessRequest
+	6,  // 57: flotilla.v1.LoginService.Login:output_type -> flotilla.v1.LoginResponse
+	8,  // 58: flotilla.v1.LoginService.Authenticate:output_type -> flotilla.v1.AuthenticateResponse
+	11, // 59: flotilla.v1.LoginService.LoginScram:output_type -> flotilla.v1.LoginScramResponse
+	13, // 60: flotilla.v1.LoginService.GetIdentity:output_type -> flotilla.v1.GetIdentityResponse
+	16, // 61: flotilla.v1.SecurityService.GetAuth:output_type -> flotilla.v1.GetAuthResponse
+	18, // 62: flotilla.v1.SecurityService.UpdateAuth:output_type -> flotilla.v1.UpdateAuthResponse
+	22, // 63: flotilla.v1.SecurityService.CreateUser:output_type -> flotilla.v1.CreateUserResponse
+	24, // 64: flotilla.v1.SecurityService.UpdateUser:output_type -> flotilla.v1.UpdateUserResponse
+	26, // 65: flotilla.v1.SecurityService.DeleteUser:output_type -> flotilla.v1.DeleteUserResponse
+	28, // 66: flotilla.v1.SecurityService.ListUsers:output_type -> flotilla.v1.ListUsersResponse
+	30, // 67: flotilla.v1.SecurityService.CreateApiKey:output_type -> flotilla.v1.CreateApiKeyResponse
+	32, // 68: flotilla.v1.SecurityService.DeleteApiKey:output_type -> flotilla.v1.DeleteApiKeyResponse
+	35, // 69: flotilla.v1.SecurityService.AddGrants:output_type -> flotilla.v1.AddGrantsResponse
+	37, // 70: flotilla.v1.SecurityService.RemoveGrants:output_type -> flotilla.v1.RemoveGrantsResponse
+	40, // 71: flotilla.v1.SecurityService.ListGrants:output_type -> flotilla.v1.ListGrantsResponse
+	42, // 72: flotilla.v1.SecurityService.CheckAccess:output_type -> flotilla.v1.CheckAccessResponse
+	45, // 73: flotilla.v1.SecurityService.SetQuota:output_type -> flotilla.v1.SetQuotaResponse
+	48, // 74: flotilla.v1.SecurityService.ListQuotas:output_type -> flotilla.v1.ListQuotasResponse
+	51, // 75: flotilla.v1.SecurityService.ListAuditEvents:output_type -> flotilla.v1.ListAuditEventsResponse
+	54, // 76: flotilla.v1.SecurityService.GetTopicUsage:output_type -> flotilla.v1.GetTopicUsageResponse
+	59, // 77: flotilla.v1.SecurityService.ExportAccess:output_type -> flotilla.v1.ExportAccessResponse
+	61, // 78: flotilla.v1.SecurityService.ImportAccess:output_type -> flotilla.v1.ImportAccessResponse
+	57, // [57:79] is the sub-list for method output_type
+	35, // [35:57] is the sub-list for method input_type
+	35, // [35:35] is the sub-list for extension type_name
+	35, // [35:35] is the sub-list for extension extendee
+	0,  // [0:35] is the sub-list for field type_name
 }
 
 func init() { file_flotilla_v1_security_proto_init() }
@@ -4194,15 +4443,15 @@ func file_flotilla_v1_security_proto_init() {
 		return
 	}
 	file_flotilla_v1_common_proto_init()
-	file_flotilla_v1_security_proto_msgTypes[17].OneofWrappers = []any{}
-	file_flotilla_v1_security_proto_msgTypes[37].OneofWrappers = []any{}
+	file_flotilla_v1_security_proto_msgTypes[18].OneofWrappers = []any{}
+	file_flotilla_v1_security_proto_msgTypes[38].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_flotilla_v1_security_proto_rawDesc), len(file_flotilla_v1_security_proto_rawDesc)),
-			NumEnums:      4,
-			NumMessages:   56,
+			NumEnums:      5,
+			NumMessages:   57,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -66,7 +66,7 @@ type LoginServiceClient interface {
 	// Errors: UNAUTHENTICATED (it does not reveal whether the user exists), OVERLOADED, INVALID_ARGUMENT, UNSUPPORTED.
 	// Retry: safe.
 	Authenticate(ctx context.Context, in *AuthenticateRequest, opts ...grpc.CallOption) (*AuthenticateResponse, error)
-	// As Authenticate, for one round of SCRAM-SHA-256 (RFC 7677) without channel binding. Nodes keep no state between the
+	// As Authenticate, for one round of SCRAM (RFC 5802) without channel binding. Nodes keep no state between the
 	// rounds, so any node may get the second one. The caller prevents replays: it passes only the `server_first` that it got
 	// for this connection. The first round also succeeds for an unknown user, with a salt that is the same at every node.
 	// Errors: as Authenticate; INVALID_ARGUMENT for a malformed message.
@@ -166,7 +166,7 @@ type LoginServiceServer interface {
 	// Errors: UNAUTHENTICATED (it does not reveal whether the user exists), OVERLOADED, INVALID_ARGUMENT, UNSUPPORTED.
 	// Retry: safe.
 	Authenticate(context.Context, *AuthenticateRequest) (*AuthenticateResponse, error)
-	// As Authenticate, for one round of SCRAM-SHA-256 (RFC 7677) without channel binding. Nodes keep no state between the
+	// As Authenticate, for one round of SCRAM (RFC 5802) without channel binding. Nodes keep no state between the
 	// rounds, so any node may get the second one. The caller prevents replays: it passes only the `server_first` that it got
 	// for this connection. The first round also succeeds for an unknown user, with a salt that is the same at every node.
 	// Errors: as Authenticate; INVALID_ARGUMENT for a malformed message.

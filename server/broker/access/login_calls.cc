@@ -12,6 +12,7 @@
 #include "server/broker/access/services.h"
 #include "server/security/changes.h"
 #include "server/security/gate.h"
+#include "server/security/hashed_passwords.h"
 #include "server/security/identity.h"
 #include "server/security/impersonation.h"
 #include "server/security/limits.h"
@@ -186,22 +187,26 @@ class LoginCalls final : public CallService {
     if (const Status supported = CheckRelayingSupported(); !supported.ok()) return member_.board.Fail(id, supported);
     const Result<security::ClientFirst> first = security::ParseClientFirst(request.client_first());
     if (!first.ok()) return member_.board.Fail(id, first.status());
-    const security::ScramExchange exchange(*first, security::ScramKeysOf(member_.image(), first->user, DecoySecret()),
-                                           member_.board.CallerOf(id)->address);
+    const Result<tls::Hash> hash =
+        request.mechanism() == v1::SCRAM_MECHANISM_UNSPECIFIED ? tls::Hash::kSha256 : security::HashOf(request.mechanism());
+    if (!hash.ok()) return member_.board.Fail(id, hash.status());
+    const security::ScramExchange exchange(*first, security::ScramKeysOf(member_.image(), first->user, DecoySecret(), *hash),
+                                           member_.board.CallerOf(id)->address, *hash);
     if (!request.server_first().empty() || !request.client_final().empty()) {
-      return FinishScram(NewAttempt(id, kScramCall, first->user), exchange, request);
+      return FinishScram(NewAttempt(id, kScramCall, first->user), exchange, security::ParseClientFinal(request.client_final(), *hash),
+                         request.server_first());
     }
     v1::LoginScramResponse response;
     response.set_server_message(exchange.ServerFirst(member_.time.clock().WallMillis(), context_.options.secrets));
     member_.board.Answer(id, response);
   }
 
-  void FinishScram(const Attempt& login, const security::ScramExchange& exchange, const v1::LoginScramRequest& request) {
-    const Result<security::ClientFinal> last = security::ParseClientFinal(request.client_final());
+  void FinishScram(const Attempt& login, const security::ScramExchange& exchange, const Result<security::ClientFinal>& last,
+                   std::string_view server_first) {
     if (!last.ok()) return member_.board.Fail(login.id, last.status());
     if (const Status limited = CheckFailures(login); !limited.ok()) return member_.board.Fail(login.id, limited);
     if (const Status allowed = CheckGateway(login); !allowed.ok()) return RefuseLater(login, allowed, DenialDetail(login));
-    const Result<std::string> server_final = exchange.ServerFinal(request.server_first(), *last, member_.time.clock().WallMillis());
+    const Result<std::string> server_final = exchange.ServerFinal(server_first, *last, member_.time.clock().WallMillis());
     if (!server_final.ok()) return RefuseLater(login, WrongPassword(), std::string(server_final.status().message()));
     v1::LoginScramResponse response;
     response.set_server_message(*server_final);
@@ -256,7 +261,7 @@ class LoginCalls final : public CallService {
 
   // Not on the executor.
   void Derive(const std::string& password, const security::PasswordKeys& keys) {
-    member_.executor.Post([this, stored_key = security::DeriveKeys(password, keys).stored_key()] { Tried(stored_key); });
+    member_.executor.Post([this, stored_key = security::DeriveStoredKey(password, keys)] { Tried(stored_key); });
   }
 
   void Tried(const std::string& stored_key) {
@@ -267,7 +272,7 @@ class LoginCalls final : public CallService {
   void Conclude(const Attempt& login, const std::string& stored_key) {
     if (const Status allowed = CheckGateway(login); !allowed.ok()) return RefuseLater(login, allowed, DenialDetail(login));
     const security::Subject* user = security::FindUser(member_.image(), login.user);
-    if (user == nullptr || !tls::SameSecret(user->password().stored_key(), stored_key)) {
+    if (user == nullptr || !security::HasStoredKey(user->password(), stored_key)) {
       return RefuseLater(login, WrongPassword(), "a wrong password");
     }
     if (login.call == kLoginCall) return GiveToken(login, *user);

@@ -16,6 +16,7 @@
 #include "server/security/access_transfer.h"
 #include "server/security/changes.h"
 #include "server/security/gate.h"
+#include "server/security/hashed_passwords.h"
 #include "server/security/identity.h"
 #include "server/security/limits.h"
 #include "server/security/warnings.h"
@@ -113,6 +114,12 @@ class SecurityCalls final : public CallService {
   template <typename Request, typename Response>
   void ChangeWithPassword(uint64_t id, const Request& request) {
     const Respond respond = WithWarnings<Response>(id, request);
+    if (!request.scram_credentials().empty()) {
+      if (request.password().empty())
+        return Submit(id, security::ChangeOf(request, security::NewPasswordKeys(context_.options.secrets)), respond);
+      return member_.board.Fail(
+          id, Status(Reason::kInvalidArgument, "password and scram_credentials exclude each other").With("field", "password"));
+    }
     if (request.password().empty()) return Submit(id, security::ChangeOf(request, std::nullopt), respond);
     if (Status status = security::CheckPassword(request.password()); !status.ok()) return member_.board.Fail(id, status);
     if (deriving_ >= security::limits::kLoginsWaitingMax) {
@@ -196,6 +203,10 @@ class SecurityCalls final : public CallService {
   }
 
   void CheckAccess(uint64_t id, const v1::CheckAccessRequest& request) {
+    if (!request.batch().empty()) {
+      const Result<v1::CheckAccessResponse> response = CheckBatch(request, member_.board.PrincipalOf(id));
+      return response.ok() ? member_.board.Answer(id, *response) : member_.board.Fail(id, response.status());
+    }
     const Result<security::SubjectGrant> wanted = security::GrantOf(request.wanted());
     if (!wanted.ok()) return member_.board.Fail(id, wanted.status());
     if (security::FindUser(member_.image(), request.user()) == nullptr) return member_.board.Fail(id, security::NoSuchUser(request.user()));
@@ -204,6 +215,22 @@ class SecurityCalls final : public CallService {
     response.set_allowed(security::Judge(member_.image(), request.user(), need).allowed);
     response.set_explanation(security::Explain(member_.image(), request.user(), need, member_.board.PrincipalOf(id)));
     member_.board.Answer(id, response);
+  }
+
+  Result<v1::CheckAccessResponse> CheckBatch(const v1::CheckAccessRequest& request, const std::string& caller) const {
+    const metadata::Image& image = member_.image();
+    FLOTILLA_RETURN_IF_ERROR(metadata::CheckLevel("batch", feature::kKafkaAcls.level, image));
+    FLOTILLA_RETURN_IF_ERROR(security::CheckCount(static_cast<size_t>(request.batch_size()), limits::kRequestItemsMax, "checks"));
+    const bool own = request.user().empty();
+    if (!own && security::FindUser(image, request.user()) == nullptr) return security::NoSuchUser(request.user());
+    const bool unchecked = own && security::ModeOf(image) != security::Mode::kOn;
+    v1::CheckAccessResponse response;
+    for (const v1::Grant& wanted : request.batch()) {
+      const Result<security::SubjectGrant> grant = security::GrantOf(wanted);
+      if (!grant.ok()) return grant.status();
+      response.add_batch_allowed(unchecked || security::Judge(image, own ? caller : request.user(), security::NeedOf(*grant)).allowed);
+    }
+    return response;
   }
 
   // A stale export would restore a revoked key in the other cluster.
@@ -271,6 +298,7 @@ class SecurityCalls final : public CallService {
     user.set_name(subject.name());
     for (const std::string& role : subject.roles()) user.add_roles(role.substr(security::kRolePrefix.size()));
     user.set_password_set(subject.has_password());
+    *user.mutable_scram_credentials() = security::DescribeScramCredentials(subject);
     for (const security::HashedKey& kept : subject.keys()) {
       v1::ApiKey& key = *user.add_keys();
       key.set_key_id(kept.key_id());

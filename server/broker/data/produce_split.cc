@@ -70,6 +70,7 @@ Status CheckNumbers(const RawItem& item) {
   const RawBatch& batch = *item.batch;
   if (batch.record_count < 0) return Negative("batch.record_count", batch.record_count);
   if (batch.uncompressed_bytes < 0) return Negative("batch.uncompressed_bytes", batch.uncompressed_bytes);
+  if (batch.kafka_size_bytes < 0) return Negative("batch.kafka_size_bytes", batch.kafka_size_bytes);
   if (batch.producer_id < 0) return Negative("batch.producer_id", batch.producer_id);
   if (batch.producer_epoch < 0) return Negative("batch.producer_epoch", batch.producer_epoch);
   if (batch.base_sequence < 0) return Negative("batch.base_sequence", batch.base_sequence);
@@ -311,6 +312,7 @@ Result<ProduceCommand> ProduceSplitter::Split(RawProduce request, const metadata
 
 ProduceItem ProduceSplitter::SplitItem(RawItem item, const Target& target) {
   ProduceItem split;
+  const int32_t kafka_size_bytes = item.batch ? item.batch->kafka_size_bytes : 0;
   Result<std::vector<ProducePart>> parts = Parts(std::move(item), target);
   if (parts.ok()) {
     split.parts = *std::move(parts);
@@ -323,6 +325,7 @@ ProduceItem ProduceSplitter::SplitItem(RawItem item, const Target& target) {
     if (part.key_condition || (metadata::IsCompacted(target.topic) && partition::OnlyDeletes(part.batch.records.view()))) continue;
     part.batch = partition::CompressBatch(std::move(part.batch), target.compression.codec, compressor_);
   }
+  for (ProducePart& part : split.parts) part.batch.kafka_size_bytes = static_cast<uint32_t>(kafka_size_bytes);
   return split;
 }
 

@@ -24,6 +24,7 @@ struct RawBatch {
   bool sequence_wraps = false;
   bool accept_unknown_producer = false;
   bool deduplicate_by_sequence = false;
+  int32_t kafka_size_bytes = 0;
   // Of `records`, or of `compressed_records`.
   std::optional<partition::RecordBuffer> content;
   bool compressed = false;

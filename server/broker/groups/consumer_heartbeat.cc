@@ -8,15 +8,19 @@
 #include "server/broker/groups/group_calls.h"
 #include "server/broker/groups/group_rules.h"
 #include "server/broker/groups/subscriptions.h"
+#include "server/coordinator/groups/assignment.h"
 #include "server/coordinator/groups/consumer_group.h"
 #include "server/coordinator/groups/group_errors.h"
+#include "server/feature_levels.h"
+#include "server/metadata/compacted_topics.h"
 #include "server/security/permission.h"
 
 namespace flotilla::broker {
 namespace {
 
 // The request is valid.
-groups::ConsumerHeartbeat ConsumerHeartbeatOf(const v1::ConsumerHeartbeatRequest& request, const Caller& caller) {
+groups::ConsumerHeartbeat ConsumerHeartbeatOf(const v1::ConsumerHeartbeatRequest& request, const Caller& caller,
+                                              const metadata::Image& image) {
   groups::ConsumerHeartbeat call{.from = IdentityOf(request),
                                  .member_epoch = request.member_epoch(),
                                  .session = SessionOf(request),
@@ -26,6 +30,7 @@ groups::ConsumerHeartbeat ConsumerHeartbeatOf(const v1::ConsumerHeartbeatRequest
   if (request.has_topic_regex()) call.topic_regex = request.topic_regex();
   if (request.has_rack()) call.rack = request.rack();
   if (request.has_rebalance_timeout_ms()) call.rebalance_timeout = std::chrono::milliseconds(request.rebalance_timeout_ms());
+  if (image.feature_level() >= feature::kRangeAssignor.level) call.assignor = request.assignor();
   if (!request.has_owned()) return call;
   std::set<groups::PartitionId>& owned = call.owned.emplace();
   for (const v1::TopicPartitions& topic : request.owned().topics()) {
@@ -33,6 +38,12 @@ groups::ConsumerHeartbeat ConsumerHeartbeatOf(const v1::ConsumerHeartbeatRequest
     for (const int32_t number : topic.partitions()) owned.insert({.topic = topic_id, .partition = static_cast<uint32_t>(number)});
   }
   return call;
+}
+
+Status CheckAssignor(const std::string& assignor, const metadata::Image& image) {
+  if (assignor.empty() || assignor == groups::kUniformAssignor) return {};
+  if (assignor == groups::kRangeAssignor) return metadata::CheckLevel("the assignor range", feature::kRangeAssignor.level, image);
+  return Status(Reason::kInvalidArgument, "there is no assignor " + Quoted(assignor) + "; use uniform or range").With("field", "assignor");
 }
 
 v1::ConsumerHeartbeatResponse ConsumerResponseOf(const groups::ConsumerAssignment& assignment, const metadata::Image& image) {
@@ -82,6 +93,7 @@ void RecordGroupUsage(Authorizer& authorizer, Caller caller, const std::string& 
 
 void GroupCalls::ConsumerHeartbeat(uint64_t id, const v1::ConsumerHeartbeatRequest& request) {
   if (Status status = CheckConsumerHeartbeat(request); !status.ok()) return member_.board.Fail(id, status);
+  if (Status status = CheckAssignor(request.assignor(), member_.image()); !status.ok()) return member_.board.Fail(id, status);
   const auto serve = [this, id, request](Coordinator& coordinator) { ServeConsumerHeartbeat(id, request, coordinator); };
   if (request.topics().names().empty() && request.topic_regex().empty()) return WithGroups(id, request.group(), serve);
   // A subscribed topic may just have been created through another node.
@@ -121,7 +133,7 @@ Result<v1::ConsumerHeartbeatResponse> GroupCalls::ApplyConsumerHeartbeat(const v
   const groups::TopicCatalog catalog{.matching = [&](const std::string& regex) { return topic_regexes_.Matching(image, regex, reader); },
                                      .shapes = [&image](const std::set<std::string>& wanted) { return ShapesOf(image, wanted); }};
   const Result<groups::ConsumerAssignment> assignment =
-      groups::ConsumerGroup(group).Heartbeat(ConsumerHeartbeatOf(request, caller), catalog, coordinator.now());
+      groups::ConsumerGroup(group).Heartbeat(ConsumerHeartbeatOf(request, caller, image), catalog, coordinator.now());
   if (!assignment.ok()) return assignment.status();
   v1::ConsumerHeartbeatResponse response = ConsumerResponseOf(*assignment, image);
   RecordGroupUsage(member_.authorizer, caller, request.group(), response.assignment());

@@ -6,6 +6,7 @@
 
 #include "server/broker/groups/group_rules.h"
 #include "server/broker/messages/describe.h"
+#include "server/coordinator/groups/assignment.h"
 #include "server/coordinator/groups/classic_group.h"
 #include "server/security/permission.h"
 
@@ -80,7 +81,7 @@ v1::GetGroupResponse DescribeConsumerGroup(const groups::Group& group, const Gro
   response.set_state(GroupStateOf(group));
   response.set_generation(stored.generation());
   response.set_protocol_type(stored.classic().protocol_type());
-  response.set_protocol(stored.classic().protocol());
+  response.set_protocol(group.AssignsRanges() ? std::string(groups::kRangeAssignor) : stored.classic().protocol());
   response.set_leader(stored.classic().leader());
   response.set_last_change(stored.change());
   response.set_last_change_time_ms(stored.changed_at_ms());

@@ -64,6 +64,7 @@ void GroupCalls::Commit(uint64_t id, const v1::CommitOffsetsRequest& request) {
 }
 
 void GroupCalls::ResolveCommit(uint64_t id, const v1::CommitOffsetsRequest& request, bool synced) {
+  const bool stores_epochs = member_.image().feature_level() >= feature::kOffsetLeaderEpochs.level;
   OffsetCommits offsets;
   for (const v1::GroupOffset& commit : request.offsets()) {
     const Result<metadata::PartitionKey> key = FindPartition(commit.topic(), commit.partition(), member_.image());
@@ -76,7 +77,9 @@ void GroupCalls::ResolveCommit(uint64_t id, const v1::CommitOffsetsRequest& requ
     offsets[{.topic = key->topic, .partition = key->partition}] = {
         .next = Offset{static_cast<uint64_t>(commit.offset())},
         .epoch = IsFencedByEpoch(request) ? static_cast<groups::Epoch>(commit.epoch()) : 0,
-        .metadata = commit.metadata()};
+        .metadata = commit.metadata(),
+        .leader_epoch =
+            stores_epochs && commit.has_leader_epoch() && commit.leader_epoch() >= 0 ? std::optional(commit.leader_epoch()) : std::nullopt};
   }
   WithGroups(id, request.group(), [this, id, request, offsets](Coordinator& coordinator) {
     request.transaction_id() == 0 ? FenceAndCommit(id, request, offsets, coordinator) : EnlistAndCommit(id, request, offsets, coordinator);

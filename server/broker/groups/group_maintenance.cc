@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "server/broker/groups/subscriptions.h"
+#include "server/feature_levels.h"
 
 namespace flotilla::broker {
 namespace {
@@ -72,7 +73,10 @@ void GroupMaintenance::ForgetTopics(Coordinator& coordinator) {
   member_.board.SyncMetadata([this, &coordinator](const Status& synced) {
     if (!synced.ok() || !coordinator.ready()) return;
     groups::GroupTable& table = coordinator.groups();
-    for (const auto& [name, topic] : MissingTopicsOf(table, member_.image())) table.Find(name)->ForgetTopic(topic);
+    for (const auto& [name, topic] : MissingTopicsOf(table, member_.image())) {
+      table.Find(name)->ForgetTopic(topic);
+      if (member_.image().feature_level() >= feature::kPurgedGroupTopics.level) table.Find(name)->NotePurged(topic);
+    }
     coordinator.WriteSoon();
   });
 }

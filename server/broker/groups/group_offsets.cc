@@ -72,7 +72,9 @@ void GroupCalls::AnswerGetOffsets(uint64_t id, const v1::GetOffsetsRequest& requ
   };
   for (const auto& [partition, state] : group->partitions()) {
     const metadata::Topic* topic = state.next ? listed_topic(partition) : nullptr;
-    if (topic != nullptr) *response.add_offsets() = OffsetOf(*topic, partition.partition, state);
+    if (topic == nullptr) continue;
+    v1::GroupOffset& offset = *response.add_offsets() = OffsetOf(*topic, partition.partition, state);
+    if (request.with_leader_epochs() && state.leader_epoch) offset.set_leader_epoch(*state.leader_epoch);
   }
   for (const auto& [partition, pending] : group->pending().ByPartition()) {
     if (const metadata::Topic* topic = listed_topic(partition)) AddPendingPartition(*topic, partition.partition, &response);

@@ -66,6 +66,9 @@ partition::PartitionConfig PartitionConfigOf(const metadata::Image& image, const
   if (config.vital) return config;  // the cluster trims its own topics
   config.retention_ms = number("retention_ms");
   config.retention_bytes = number("retention_bytes");
+  config.timestamp_behind_ms_max = number("timestamp_behind_ms_max");
+  config.compaction_lag_ms_min = number("compaction_lag_ms_min");
+  config.compaction_lag_ms_max = number("compaction_lag_ms_max");
   return config;
 }
 

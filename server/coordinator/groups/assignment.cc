@@ -159,4 +159,19 @@ std::vector<uint32_t> Assign(const AssignmentInput& input) {
   return assignor.owners();
 }
 
+std::vector<uint32_t> AssignRanges(const AssignmentInput& input) {
+  std::vector<uint32_t> owners;
+  for (auto first = input.partitions.begin(); first != input.partitions.end();) {
+    const std::vector<uint32_t>& members = *first->eligible;
+    const auto end = std::find_if(first, input.partitions.end(), [&members](const auto& next) { return next.eligible != &members; });
+    const auto count = static_cast<size_t>(end - first);
+    if (members.empty()) owners.insert(owners.end(), count, kNobody);
+    for (size_t i = 0; i < members.size(); ++i) {
+      owners.insert(owners.end(), count / members.size() + (i < count % members.size() ? 1 : 0), members[i]);
+    }
+    first = end;
+  }
+  return owners;
+}
+
 }  // namespace flotilla::groups

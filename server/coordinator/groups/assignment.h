@@ -7,9 +7,14 @@
 #pragma once
 
 #include <cstdint>
+#include <string_view>
 #include <vector>
 
 namespace flotilla::groups {
+
+// Kafka's names for Assign and AssignRanges.
+inline constexpr std::string_view kUniformAssignor = "uniform";
+inline constexpr std::string_view kRangeAssignor = "range";
 
 inline constexpr uint32_t kNobody = UINT32_MAX;
 
@@ -35,5 +40,8 @@ struct AssignmentInput {
 
 // Returns the owner of each partition; kNobody where no member is eligible.
 std::vector<uint32_t> Assign(const AssignmentInput& input);
+// As Assign, but each eligible member gets one range of each topic. Topics with the same subscribers and partition count are therefore
+// co-partitioned, as a join needs. The partitions of a topic are adjacent and ascending, and only they share one `eligible`.
+std::vector<uint32_t> AssignRanges(const AssignmentInput& input);
 
 }  // namespace flotilla::groups

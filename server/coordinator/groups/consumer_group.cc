@@ -31,6 +31,7 @@ internal::v1::MemberRow JoiningRow(const ConsumerHeartbeat& call) {
   row.set_instance(call.from.instance);
   row.set_client_id(call.client_id);
   row.set_reads_itself(true);
+  row.mutable_consumer()->set_assignor(call.assignor);
   row.set_rebalance_timeout_ms(limits::kRebalanceTimeoutDefault.count());
   return row;
 }
@@ -62,6 +63,7 @@ std::string RebalanceReason(const Group::Member* before, const internal::v1::Mem
   if (before == nullptr) return "joined";
   const auto& topics = before->row.topics();
   if (!std::equal(topics.begin(), topics.end(), row.topics().begin(), row.topics().end())) return "changed its subscription";
+  if (before->row.consumer().assignor() != row.consumer().assignor()) return "changed its assignor";
   return before->row.rack() == row.rack() ? "" : "changed its rack";
 }
 

@@ -35,6 +35,7 @@ struct ConsumerHeartbeat {
   Duration session = {};
   std::string client_id = {};
   std::string address = {};
+  std::string assignor = {};  // read only when the member joins
 };
 
 // The cluster's topics, as the caller of a heartbeat sees them.

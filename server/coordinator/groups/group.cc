@@ -37,8 +37,9 @@ std::set<std::string> Group::Subscriptions() const {
 
 // --- Topics
 
-Status Group::Follow(const TopicShapes& shapes, Now now) {
+Status Group::Follow(TopicShapes shapes, Now now) {
   FLOTILLA_RETURN_IF_ERROR(CheckNotClassic());
+  std::erase_if(shapes, [this](const auto& entry) { return std::ranges::count(row_.purged_topic_ids(), entry.second.id.bytes()) != 0; });
   if (shapes == shapes_) return {};
   size_t fresh = 0;
   for (const auto& [name, shape] : shapes) {
@@ -68,7 +69,7 @@ Status Group::Follow(const TopicShapes& shapes, Now now) {
   // A coordinator that has just loaded the group knows no topics yet. That is no reason for a rebalance.
   std::string why = shapes_.empty() ? "" : "the subscribed topics changed";
   if (fresh != 0) why = std::to_string(fresh) + " partitions were added";
-  shapes_ = shapes;
+  shapes_ = std::move(shapes);
   Rebalance(why, now);
   return {};
 }
@@ -82,6 +83,12 @@ void Group::ForgetTopic(const Uuid& topic) {
   std::erase_if(shapes_, [&topic](const auto& entry) { return entry.second.id == topic; });
 }
 
+void Group::NotePurged(const Uuid& topic) {
+  if (row_.purged_topic_ids_size() == limits::kPurgedTopicsMax) row_.mutable_purged_topic_ids()->DeleteSubrange(0, 1);
+  row_.add_purged_topic_ids(std::string(topic.bytes()));
+  row_changed_ = true;
+}
+
 void Group::DeleteOffsets(std::string_view topic, const std::vector<PartitionId>& ids, Now now) {
   for (const PartitionId& id : ids) {
     pending_.Drop(id);
@@ -91,6 +98,7 @@ void Group::DeleteOffsets(std::string_view topic, const std::vector<PartitionId>
       // A KIP-848 member has unsubscribed, but owns the partition until it releases it. Only the committed offset is deleted.
       at->second.next.reset();
       at->second.metadata.clear();
+      at->second.leader_epoch.reset();
       at->second.mark = random_.Next();
       changed_partitions_.insert(id);
       continue;
@@ -433,6 +441,7 @@ void Group::Leave(const std::string& id, const PollToken& done, Now now) {
 void Group::Move(const PartitionId& id, Partition* partition, Offset next, Now now) {
   partition->next = next;
   partition->metadata.clear();
+  partition->leader_epoch.reset();
   partition->committed_at_ms = now.wall_ms;
   partition->lost_deliveries = 0;
   partition->not_receivable_bytes = 0;
@@ -461,8 +470,9 @@ void Group::Commit(const std::map<PartitionId, OffsetCommit>& offsets, Now now) 
   for (const auto& [id, commit] : offsets) {
     AdvanceTo(id, commit.next, now);
     Partition& partition = partitions_.at(id);
-    if (partition.next != commit.next || partition.metadata == commit.metadata) continue;
+    if (partition.next != commit.next || (partition.metadata == commit.metadata && partition.leader_epoch == commit.leader_epoch)) continue;
     partition.metadata = commit.metadata;
+    partition.leader_epoch = commit.leader_epoch;
     changed_partitions_.insert(id);
   }
 }
@@ -471,6 +481,7 @@ void Group::Reset(const std::map<PartitionId, OffsetCommit>& offsets, Now now) {
   for (const auto& [id, commit] : offsets) {
     ResetTo(id, commit.next, now);
     partitions_.at(id).metadata = commit.metadata;
+    partitions_.at(id).leader_epoch = commit.leader_epoch;
   }
 }
 

@@ -106,6 +106,7 @@ struct OffsetCommit {
   Offset next;
   Epoch epoch = 0;
   std::string metadata = {};
+  std::optional<int32_t> leader_epoch = {};
 };
 
 // A partition that is assigned to the member.
@@ -175,7 +176,9 @@ class Group {
     // The owner is a member of ConsumerHeartbeat, and a response has revoked the partition.
     bool revoked = false;
     std::optional<Offset> next;
-    std::string metadata;  // of the committed offset
+    // Of the committed offset.
+    std::string metadata;
+    std::optional<int32_t> leader_epoch;
     int64_t committed_at_ms = 0;
     Mark mark = 0;
     uint64_t recovery = 0;
@@ -194,7 +197,7 @@ class Group {
   void SetClusterView(ClusterView cluster) { cluster_ = std::move(cluster); }
   // Adopts new topics and added partitions. LIMIT_EXCEEDED: the group would have too many partitions; nothing has changed.
   // Follow, Poll and Join return INCONSISTENT_GROUP_PROTOCOL while the group has classic members.
-  Status Follow(const TopicShapes& shapes, Now now);
+  Status Follow(TopicShapes shapes, Now now);
   // MEMBER_REPLACED, LIMIT_EXCEEDED.
   Result<PollGrant> Poll(const PollCall& call, Now now);
   // Notes that the records up to the token's offsets are delivered to the member.
@@ -248,6 +251,8 @@ class Group {
   void NoteReadSince(const PartitionId& id, int64_t since_ms);
   // Drops the committed offsets of a deleted topic.
   void ForgetTopic(const Uuid& topic);
+  // Makes Follow ignore the topic. The next coordinator's metadata may still have it, and would start it at offset 0 again.
+  void NotePurged(const Uuid& topic);
   // Deletes the committed and pending offsets of these partitions. No member may subscribe to the topic.
   void DeleteOffsets(std::string_view topic, const std::vector<PartitionId>& ids, Now now);
   // Notes that the partition's next record, of `bytes` bytes, is too large for its member.
@@ -280,6 +285,8 @@ class Group {
   const PendingOffsets& pending() const { return pending_; }
   // Holds the time and the reason of the last rebalance.
   const internal::v1::GroupRow& row() const { return row_; }
+  // Whether more members prefer the assignor range than uniform.
+  bool AssignsRanges() const;
   bool HasClassicMembers() const { return row_.has_classic() && !members_.empty(); }
   // Whether clients are told of the group. A refused call can leave a group that has nothing to show.
   bool IsVisible() const { return !members_.empty() || !partitions_.empty() || !pending_.empty() || row_.has_classic(); }

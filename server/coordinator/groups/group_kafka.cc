@@ -75,6 +75,7 @@ void Group::Overwrite(const std::map<PartitionId, OffsetCommit>& offsets, Now no
     }
     Move(id, &partition, commit.next, now);
     partition.metadata = commit.metadata;
+    partition.leader_epoch = commit.leader_epoch;
   }
 }
 

@@ -17,14 +17,25 @@ uint32_t NumberOf(const Numbers& numbers, const std::string& name, uint32_t none
 
 }  // namespace
 
+bool Group::AssignsRanges() const {
+  const auto votes = [this](std::string_view assignor) {
+    return std::ranges::count_if(members_, [assignor](const auto& entry) { return entry.second.row.consumer().assignor() == assignor; });
+  };
+  return votes(kRangeAssignor) > votes(kUniformAssignor);
+}
+
 void Group::Rebalance(const std::string& why, Now now) {
+  const bool ranges = AssignsRanges();
   std::vector<const internal::v1::MemberRow*> members;
+  members.reserve(members_.size());
+  for (const auto& [id, member] : members_) members.push_back(&member.row);
+  // A static member keeps its ranges when it restarts with a new member id.
+  if (ranges) std::stable_sort(members.begin(), members.end(), [](const auto* a, const auto* b) { return a->instance() < b->instance(); });
   Numbers numbers;
   Numbers racks;
-  for (const auto& [id, member] : members_) {
-    numbers[id] = static_cast<uint32_t>(members.size());
-    members.push_back(&member.row);
-    if (cluster_.rack_of && !member.row.rack().empty()) racks.try_emplace(member.row.rack(), static_cast<Rack>(racks.size() + 1));
+  for (const internal::v1::MemberRow* member : members) {
+    numbers.emplace(member->member(), static_cast<uint32_t>(numbers.size()));
+    if (cluster_.rack_of && !member->rack().empty()) racks.try_emplace(member->rack(), static_cast<Rack>(racks.size() + 1));
   }
   std::map<Uuid, std::vector<uint32_t>> eligible;
   for (const auto& [name, shape] : shapes_) {
@@ -42,7 +53,7 @@ void Group::Rebalance(const std::string& why, Now now) {
                                 .eligible = &eligible[id.topic],
                                 .rack = racks.empty() ? kNoRack : NumberOf(racks, cluster_.rack_of(id), kNoRack)});
   }
-  const std::vector<uint32_t> owners = Assign(input);
+  const std::vector<uint32_t> owners = ranges ? AssignRanges(input) : Assign(input);
   size_t i = 0;
   bool changes = false;
   for (auto& [id, partition] : partitions_) {

@@ -21,6 +21,11 @@ Result<PartitionId> IdOf(const internal::v1::GroupPartitionKey& key) {
   return PartitionId{.topic = *topic, .partition = key.partition()};
 }
 
+template <typename Row>
+std::optional<int32_t> LeaderEpochIn(const Row& row) {
+  return row.has_leader_epoch() ? std::optional(row.leader_epoch()) : std::nullopt;
+}
+
 void AddPendingRows(PendingOffsets* pending, bool everything, internal::v1::GroupChange* change) {
   for (const TransactionId id : pending->TakeChanged(everything)) {
     const auto found = pending->transactions().find(id);
@@ -36,6 +41,7 @@ void AddPendingRows(PendingOffsets* pending, bool everything, internal::v1::Grou
       *offset_row.mutable_key() = KeyOf(partition);
       offset_row.set_next_offset(offset.next.value());
       offset_row.set_metadata(offset.metadata);
+      if (offset.leader_epoch) offset_row.set_leader_epoch(*offset.leader_epoch);
     }
   }
 }
@@ -47,7 +53,8 @@ Status ApplyPendingRows(const internal::v1::GroupChange& change, PendingOffsets*
     for (const internal::v1::PendingOffsetRow& offset : row.offsets()) {
       const Result<PartitionId> partition = IdOf(offset.key());
       if (!partition.ok()) return partition.status();
-      transaction.offsets[*partition] = {.next = Offset{offset.next_offset()}, .metadata = offset.metadata()};
+      transaction.offsets[*partition] = {
+          .next = Offset{offset.next_offset()}, .metadata = offset.metadata(), .leader_epoch = LeaderEpochIn(offset)};
     }
     pending->Restore(TransactionId{row.transaction_id()}, std::move(transaction));
   }
@@ -94,6 +101,7 @@ internal::v1::GroupChange Group::TakeChange(bool everything) {
     row.set_revoked(partition.revoked);
     if (partition.next) row.set_next_offset(partition.next->value());
     row.set_metadata(partition.metadata);
+    if (partition.leader_epoch) row.set_leader_epoch(*partition.leader_epoch);
     row.set_committed_at_ms(partition.committed_at_ms);
     row.set_mark(partition.mark);
     row.set_recovery(partition.recovery);
@@ -143,6 +151,7 @@ Status Group::Apply(const internal::v1::GroupChange& change) {
     partition.revoked = row.revoked();
     partition.next = row.has_next_offset() ? std::optional(Offset{row.next_offset()}) : std::nullopt;
     partition.metadata = row.metadata();
+    partition.leader_epoch = LeaderEpochIn(row);
     partition.committed_at_ms = row.committed_at_ms();
     partition.mark = row.mark();
     partition.recovery = row.recovery();

@@ -63,7 +63,8 @@ bool Group::HasPendingOffset(const PartitionId& id) const { return pending_.Cont
 Status Group::AddPendingOffsets(TransactionId transaction, const std::map<PartitionId, OffsetCommit>& offsets, Now now) {
   FLOTILLA_RETURN_IF_ERROR(CheckCommitLimits(offsets));
   PendingOffsets::Offsets added;
-  for (const auto& [id, commit] : offsets) added[id] = {.next = commit.next, .metadata = commit.metadata};
+  for (const auto& [id, commit] : offsets)
+    added[id] = {.next = commit.next, .metadata = commit.metadata, .leader_epoch = commit.leader_epoch};
   if (const size_t bytes = pending_.BytesWith(transaction, added); bytes > limits::kPendingOffsetsBytesMax) {
     return TooMany("bytes of pending offsets in group " + Quoted(name_), bytes, limits::kPendingOffsetsBytesMax).With("field", "offsets");
   }
@@ -82,6 +83,7 @@ void Group::ApplyMarker(const TransactionMarker& marker, Now now) {
     // An equal offset replaces the metadata, in which Kafka Streams keeps its stream time.
     Move(id, &partition, offset.next, now);
     partition.metadata = offset.metadata;
+    partition.leader_epoch = offset.leader_epoch;
   }
 }
 

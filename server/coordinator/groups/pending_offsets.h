@@ -6,6 +6,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <utility>
@@ -18,6 +19,7 @@ namespace flotilla::groups {
 struct PendingOffset {
   Offset next;
   std::string metadata = {};
+  std::optional<int32_t> leader_epoch = {};
 };
 
 class PendingOffsets {

@@ -190,6 +190,7 @@ void ReadBatch(MessageReader& in, BatchTarget* to) {
       case 17: batch.sequence_wraps = in.Int64() != 0; break;
       case 25: batch.accept_unknown_producer = in.Int64() != 0; break;
       case 26: batch.deduplicate_by_sequence = in.Int64() != 0; break;
+      case 27: batch.kafka_size_bytes = in.Int32(); break;
       default:  // unknown, or written by brokers only
         RefuseUnknown(Unskippable::kBatchAttribute, in.field(), "RecordBatch", to->refusal);
         in.Skip();

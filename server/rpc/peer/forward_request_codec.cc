@@ -124,12 +124,14 @@ void PutFields(Out& out, const OutgoingBatch& outgoing) {
   out.Varint(17, outgoing.append.producer.sequence_wraps ? 1 : 0);
   out.Varint(25, outgoing.append.producer.accept_unknown_producer ? 1 : 0);
   out.Varint(26, outgoing.append.producer.deduplicate_by_sequence ? 1 : 0);
+  out.Varint(27, batch.kafka_size_bytes);
 }
 struct IncomingBatch {
   Status refusal;  // it says something that this version does not know and must not skip
   std::optional<RecordBuffer> records;
   partition::BatchClaims claims;
   uint32_t codec = 0;
+  uint32_t kafka_size_bytes = 0;
   ProducerBatch producer;
 };
 void ReadFields(WireReader& in, IncomingBatch* batch) {
@@ -146,6 +148,7 @@ void ReadFields(WireReader& in, IncomingBatch* batch) {
       case 17: batch->producer.sequence_wraps = in.Bool(); break;
       case 25: batch->producer.accept_unknown_producer = in.Bool(); break;
       case 26: batch->producer.deduplicate_by_sequence = in.Bool(); break;
+      case 27: batch->kafka_size_bytes = in.Varint32(); break;
       default:
         if (ReadProducerField(in, &batch->producer, &scope)) break;
         RefuseUnknown(Unskippable::kBatchAttribute, in.field(), "RecordBatch", &batch->refusal);
@@ -390,6 +393,7 @@ Result<ForwardAppend> Prepare(IncomingAppend append, partition::Decompressor& de
       without_batch ? partition::EmptyBatch()
                     : partition::PrepareBatch(*std::move(append.batch.records), append.batch.claims, decompressor);
   if (!batch.ok()) return batch.status();
+  batch->kafka_size_bytes = append.batch.kafka_size_bytes;
   return ForwardAppend{.batch = *std::move(batch),
                        .producer = append.batch.producer,
                        .after = append.after,

@@ -131,5 +131,18 @@ TEST(AssignmentTest, LargeGroupsWithUnequalTopicsAreEvenAndStable) {
   }
 }
 
+TEST(RangeAssignmentTest, EachSubscriberGetsOneRangeOfEachTopic) {
+  const std::vector<uint32_t> orders = {0, 1, 2};
+  const std::vector<uint32_t> payments = {0, 1, 2};
+  const std::vector<uint32_t> abandoned;
+  const std::vector<uint32_t> tiny = {1, 2};
+  AssignmentInput input{.members = 3, .partitions = {}};
+  input.partitions.insert(input.partitions.end(), 4, {.holder = 2, .eligible = &orders});
+  input.partitions.insert(input.partitions.end(), 4, {.eligible = &payments});
+  input.partitions.push_back({.eligible = &abandoned});
+  input.partitions.push_back({.eligible = &tiny});
+  EXPECT_EQ(AssignRanges(input), (std::vector<uint32_t>{0, 0, 1, 2, 0, 0, 1, 2, kNobody, 1}));
+}
+
 }  // namespace
 }  // namespace flotilla::groups

@@ -523,5 +523,27 @@ TEST(RandomConsumerGroupTest, NoPartitionHasTwoOwnersAndEveryRebalanceEnds) {
   }
 }
 
+TEST(PurgedTopicTest, TheNextCoordinatorDoesNotAssignItFromStaleMetadata) {
+  ConsumerCoordinator coordinator;
+  ASSERT_EQ(coordinator.JoinGroup("a", {})->size(), 4U);
+  const Uuid orders = coordinator.topics().at("orders").id;
+  coordinator.group().ForgetTopic(orders);
+  coordinator.group().NotePurged(orders);
+  coordinator.FailOver();
+  EXPECT_EQ(coordinator.JoinGroup("a", {})->size(), 0U);
+  coordinator.CreateTopic("orders", 2);
+  EXPECT_EQ(coordinator.JoinGroup("a", {})->size(), 2U);
+}
+
+TEST(OffsetLeaderEpochTest, ItSurvivesAFailoverAndNotACommitWithoutOne) {
+  ConsumerCoordinator coordinator;
+  const PartitionId id = coordinator.Partition(0);
+  coordinator.group().Overwrite({{id, {.next = Offset{5}, .leader_epoch = 0}}}, coordinator.now());
+  coordinator.FailOver();
+  EXPECT_EQ(coordinator.group().partitions().at(id).leader_epoch, 0);
+  coordinator.group().Reset({{id, {.next = Offset{2}}}}, coordinator.now());
+  EXPECT_EQ(coordinator.group().partitions().at(id).leader_epoch, std::nullopt);
+}
+
 }  // namespace
 }  // namespace flotilla::groups

@@ -8,6 +8,7 @@ flotilla_test(
   SOURCES batch_test.cc
           cleanup_change_test.cc
           codec_test.cc
+          compaction_lag_test.cc
           compaction_state_test.cc
           copies_test.cc
           fetch_test.cc

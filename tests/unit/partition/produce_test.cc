@@ -110,6 +110,17 @@ TEST(ProduceTest, TheLargestTimestampLimitAcceptsEveryTimestamp) {
   EXPECT_EQ(cluster.Produced(1, token), "OK at 0");
 }
 
+TEST(ProduceTest, ATimestampMayBeBehindByExactlyTheLimit) {
+  PartitionCluster cluster(1, {.config = {.timestamp_behind_ms_max = 1000}});
+  cluster.WaitForLeader();
+  const int64_t now_ms = cluster.clock.wall_ms;
+  const uint64_t late = cluster.Produce(1, EncodeSet({{.timestamp_ms = now_ms}, {.timestamp_ms = now_ms - 1001}}));
+  const uint64_t in_time = cluster.Produce(1, EncodeSet({{.timestamp_ms = now_ms - 1000}, {.value = "no timestamp"}}));
+  cluster.Settle();
+  EXPECT_EQ(cluster.Produced(1, late), "TIMESTAMP_OUT_OF_RANGE");
+  EXPECT_EQ(cluster.Produced(1, in_time), "OK at 0");
+}
+
 TEST(ProduceTest, AFollowerSaysWhoLeads) {
   PartitionCluster cluster(3);
   ASSERT_EQ(cluster.WaitForLeader(), 1u);

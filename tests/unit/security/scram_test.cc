@@ -42,7 +42,8 @@ class ScramTest : public SecurityScene {
   static std::string Prove(const std::string& user, std::string_view password, const std::string& server_first,
                            const std::string& head = "c=biws,r=") {
     const std::string salt = FromBase64(Attribute(server_first, "s")).value_or("");
-    const std::string client_key = tls::HmacSha256(tls::StretchPassword(password, salt, limits::kPasswordIterations), "Client Key");
+    const std::string client_key =
+        tls::HmacSha256(tls::StretchPassword(tls::Hash::kSha256, password, salt, limits::kPasswordIterations), "Client Key");
     const std::string without_proof = head + Attribute(server_first, "r");
     std::string proof = tls::HmacSha256(tls::Sha256(client_key), Bare(user) + "," + server_first + "," + without_proof);
     std::transform(proof.begin(), proof.end(), client_key.begin(), proof.begin(), [](char a, char b) { return static_cast<char>(a ^ b); });

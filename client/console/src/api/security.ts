@@ -7,11 +7,13 @@ export type Action = (typeof ACTIONS)[number];
 export type ResourceKind = (typeof RESOURCE_KINDS)[number];
 
 export interface Grant {
-  action: `ACTION_${Action}`;
+  action: `ACTION_${Action | "DESCRIBE_CONFIGS" | "ALTER_CONFIGS" | "IDEMPOTENT_WRITE" | "CLUSTER_ACTION"}`;
   kind: `RESOURCE_KIND_${ResourceKind}`;
   name: string;
   prefix: boolean;
   deny: boolean;
+  /** It has the meaning of a Kafka ACL. */
+  kafka?: boolean;
 }
 
 export interface SubjectGrant extends Grant {

@@ -5,6 +5,9 @@ import { Session } from "../api/session";
 /** Instead of a name: at least one resource of the kind. */
 export const ANY = Symbol("any");
 
+/** In a Kafka ACL. */
+const IMPLY_DESCRIBE = ["ACTION_READ", "ACTION_WRITE", "ACTION_DELETE", "ACTION_ALTER"];
+
 type Name = string | typeof ANY;
 
 export class Access {
@@ -26,9 +29,10 @@ export class Access {
 
 function applies(grant: Grant, action: Action, kind: ResourceKind, name: Name): boolean {
   const admin = grant.action === "ACTION_ADMIN";
-  if (admin && grant.kind === "RESOURCE_KIND_CLUSTER") return true;
+  if (admin && !grant.kafka && grant.kind === "RESOURCE_KIND_CLUSTER") return true;
   if (grant.kind !== `RESOURCE_KIND_${kind}`) return false;
-  const implied = action === "DESCRIBE" && !grant.deny;
+  if (grant.kafka && action === "ADMIN") return false;
+  const implied = action === "DESCRIBE" && !grant.deny && (!grant.kafka || IMPLY_DESCRIBE.includes(grant.action));
   if (grant.action !== `ACTION_${action}` && !admin && !implied) return false;
   if (name === ANY) return !grant.deny || (grant.prefix && grant.name === "");
   return grant.prefix ? name.startsWith(grant.name) : name === grant.name;

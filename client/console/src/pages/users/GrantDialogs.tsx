@@ -15,8 +15,8 @@ import { flotilla } from "../../lib/command";
 import { formatEnum } from "../../lib/format";
 import { withWarnings } from "./warnings";
 
-export function actionOf({ action }: Grant): string {
-  return action.replace("ACTION_", "").toLowerCase();
+export function actionOf({ action, kafka }: Grant): string {
+  return kafka && action === "ACTION_ADMIN" ? "all" : action.replace("ACTION_", "").toLowerCase();
 }
 
 /** As the CLI writes it: "cluster", "topic:orders", "group:billing-*". */
@@ -27,7 +27,7 @@ export function resourceOf({ kind, name, prefix }: Grant): string {
 
 function commandOf(verb: "grant" | "revoke", grant: SubjectGrant): string {
   const operands = [grant.subject || "SUBJECT", actionOf(grant), resourceOf(grant)];
-  return flotilla(`acl ${verb}`, operands, grant.deny && "--deny");
+  return flotilla(`acl ${verb}`, operands, grant.deny && "--deny", grant.kafka && "--kafka");
 }
 
 export function AddGrantDialog({ onClose }: { onClose: () => void }) {

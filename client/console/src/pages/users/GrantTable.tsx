@@ -9,7 +9,7 @@ import { useAccess } from "../../hooks/useSession";
 import { actionOf, RemoveGrantDialog, resourceOf } from "./GrantDialogs";
 
 const textOf = (grant: SubjectGrant) =>
-  `${grant.subject} ${actionOf(grant)} ${resourceOf(grant)}${grant.deny ? " --deny" : ""}`;
+  `${grant.subject} ${actionOf(grant)} ${resourceOf(grant)}${grant.deny ? " --deny" : ""}${grant.kafka ? " --kafka" : ""}`;
 
 const COLUMNS: Column<SubjectGrant>[] = [
   {
@@ -23,6 +23,7 @@ const COLUMNS: Column<SubjectGrant>[] = [
     cell: (grant) => (
       <Badge tone={grant.deny ? "bad" : "good"}>
         {grant.deny ? "Deny" : "Allow"} {actionOf(grant)}
+        {grant.kafka && " (Kafka ACL)"}
       </Badge>
     ),
   },
