@@ -77,7 +77,9 @@ std::map<std::string, std::string> SettingsOfKafkaTopic(const std::vector<KafkaC
       edits.push_back(std::move(edit));
   }
   // Each edit is valid, and none depends on another.
-  std::map<std::string, std::string> settings = gateway::kafka::TranslateConfigEdits({}, edits)->set;
+  gateway::kafka::SettingsChange change = *gateway::kafka::TranslateConfigEdits({}, edits);
+  gateway::kafka::OmitLevel9Defaults(change);  // the sink may have a lower feature level
+  std::map<std::string, std::string> settings = std::move(change.set);
   // Without a value the sink's defaults would delete records that Kafka keeps.
   // So would the retention limits under a policy that has no equivalent, such as the empty list.
   if (settings.try_emplace("cleanup", "delete").second && std::any_of(configs.begin(), configs.end(), is_policy)) {

@@ -29,6 +29,7 @@ flotilla_library(
   SOURCES cluster/caller.cc
           cluster/cluster.cc
           cluster/gateway_registry.cc
+          cluster/lagging_replicas.cc
           cluster/metadata_cache.cc
           cluster/node_pool.cc
           cluster/partition_reads.cc
@@ -57,7 +58,8 @@ flotilla_library(
           kafka/admin_handlers.cc kafka/config_handlers.cc kafka/topic_creation.cc kafka/topic_handlers.cc
           kafka/quota_handlers.cc kafka/replica_handlers.cc kafka/topic_settings.cc
 
-          kafka/acl_handlers.cc kafka/acl_mapping.cc kafka/sasl_handlers.cc kafka/sasl_messages.cc
+          kafka/acl_handlers.cc kafka/acl_mapping.cc kafka/authorized_operations.cc kafka/credential_handlers.cc
+          kafka/sasl_handlers.cc kafka/sasl_messages.cc
 
   HEADERS light
   PUBLIC flotilla_gateway_cluster flotilla_kafka_topic_configs flotilla_kafka_wire)

@@ -97,6 +97,7 @@ Task<void> Gateway::Run(const ServiceManager& manager, std::ostream& out) {
   const std::stop_token stop = stop_.get_token();
   TaskGroup background(loop_);
   background.Spawn(nodes_.Monitor(stop));
+  background.Spawn(metadata_.lagging_replicas().Maintain(stop));
   if (status_listener_ != nullptr) {
     LOG(INFO) << "serving metrics: address=" << config::ToString(status_listener_->address());
     background.Spawn(status_listener_->Run(status_server_, stop));

@@ -180,8 +180,18 @@ class ConsumerProtocolTest(GatewayScene):
         self.assertEqual((described.topics, described.regex, described.assignment), ([], "events-[0-9]", {"events-1": [0, 1]}))
         self.assertEqual(fetch_offsets(self.connection, self.topic), {})
 
+    def test_the_range_assignor_gives_a_member_the_same_partitions_of_each_topic(self):
+        topics = [self.topic, self.topic + "-joined"]
+        self.client.create_topic(topics[1], 4)
+        for member_id, instance in (("a", "z"), ("b", "y"), ("c", "x")):
+            self.member(member_id, instance=instance).beat(topics=topics, assignor="range", owned={})
+        [group] = describe(self.connection, self.topic)
+        self.assertEqual(group.assignor, "range")
+        self.assertEqual([group.members[member_id].target for member_id in "cba"],
+                         [dict.fromkeys(topics, partitions) for partitions in ([0, 1], [2], [3])])
+
     def test_what_is_refused(self):
-        self.assertEqual(self.member("a").heartbeat(topics=[self.topic], assignor="range").error, UNSUPPORTED_ASSIGNOR)
+        self.assertEqual(self.member("a").heartbeat(topics=[self.topic], assignor="sticky").error, UNSUPPORTED_ASSIGNOR)
         self.assertEqual(self.member("").heartbeat(topics=[self.topic]).error, INVALID_REQUEST)
         self.assertEqual(self.member("a").heartbeat(epoch=-3).error, INVALID_REQUEST)
         self.assertEqual(Member(self.connection, self.topic).join().error, 0)

@@ -1,4 +1,5 @@
 """Producing and consuming through a gateway with librdkafka, and across the Kafka and gRPC APIs."""
+import os
 import time
 
 from confluent_kafka import TIMESTAMP_CREATE_TIME, TIMESTAMP_LOG_APPEND_TIME, KafkaError, KafkaException, TopicPartition
@@ -109,7 +110,7 @@ class RecordsTest(GatewayScene):
         tomorrow = int(time.time() + 86_400) * 1000
         for code, value, fields in (
             (KafkaError.INVALID_RECORD, TEXTS[0], {}),
-            (KafkaError.MSG_SIZE_TOO_LARGE, b"x" * 3000, {"key": b"k"}),
+            (KafkaError.MSG_SIZE_TOO_LARGE, os.urandom(3000), {"key": b"k"}),
             (KafkaError.INVALID_TIMESTAMP, b"x", {"key": b"k", "timestamp": tomorrow}),
         ):
             with self.assertRaises(KafkaException) as raised:

@@ -18,6 +18,7 @@ from secured import said
 
 MANUAL = pathlib.Path(__file__).resolve().parents[2] / "deploy/docs/gateway-security.md"
 PASSWORD = "correct horse"
+MECHANISMS = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"]
 CLUSTER_AUTHORIZATION_FAILED, UNSUPPORTED_SASL_MECHANISM, ILLEGAL_SASL_STATE, INVALID_REQUEST, SASL_FAILED = 31, 33, 34, 42, 58
 ANY, TOPIC, LITERAL, READ, ALLOW = 1, 2, 3, 3, 3
 
@@ -70,6 +71,7 @@ class GatewaySecurityTest(SecuredGatewayScene):
         key = self.create_user("ann").key
         methods = {
             b"scram": self.sasl("SCRAM-SHA-256", "ann", PASSWORD),
+            b"sha512": self.sasl("SCRAM-SHA-512", "ann", PASSWORD),
             b"password": self.sasl("PLAIN", "ann", PASSWORD),
             b"key": {**self.certificate("root"), **self.sasl("PLAIN", "ann", key)},  # SASL overrides the certificate
             b"certificate": self.certificate("ann"),
@@ -82,7 +84,7 @@ class GatewaySecurityTest(SecuredGatewayScene):
 
     def test_a_wrong_password_and_an_unknown_user_get_the_same_error(self):
         self.create_user("bob")
-        logins = [(mechanism, user) for mechanism in ("PLAIN", "SCRAM-SHA-256") for user in ("bob", "ghost")]
+        logins = [(mechanism, user) for mechanism in MECHANISMS for user in ("bob", "ghost")]
         errors = {login: [] for login in logins}
         producers = [self.producer({**self.sasl(*login, "wrong"), "error_cb": errors[login].append, "log_level": 0}) for login in logins]
         for login, producer in zip(logins, producers):
@@ -142,7 +144,7 @@ class GatewaySecurityTest(SecuredGatewayScene):
         self.assertEqual(self.authenticate(self.raw_connection(), plain("eve", key))[0], ILLEGAL_SASL_STATE)
 
         response = self.raw_connection().call(Api.SaslHandshake, 1, string("GSSAPI"))
-        self.assertEqual((response.int16(), response.array(response.string)), (UNSUPPORTED_SASL_MECHANISM, ["PLAIN", "SCRAM-SHA-256"]))
+        self.assertEqual((response.int16(), response.array(response.string)), (UNSUPPORTED_SASL_MECHANISM, MECHANISMS))
         in_use = self.raw_connection(certificate="eve")
         self.assert_served(in_use)
         self.assertEqual(in_use.call(Api.SaslHandshake, 1, string("PLAIN")).int16(), ILLEGAL_SASL_STATE)
@@ -220,6 +222,21 @@ class GatewaySecurityTest(SecuredGatewayScene):
         self.assertEqual(deleted.int32(), 20_001)
         match = no_error + array([no_error + acl("news", "User:ivy")])
         self.assertTrue(deleted.rest().startswith(20_000 * match + INVALID_REQUEST.to_bytes(2, "big")))
+
+    def test_the_cli_lists_checks_and_revokes_a_kafka_acl(self):
+        self.create_user("jan")
+        self.do("acl grant jan all,describe_configs cluster --kafka")
+        self.assertRegex(self.do("acl list jan"), r"allow +all +cluster +Kafka ACL")
+        self.assertIn('a Kafka ACL allows "jan" the operation all on the cluster', self.do("acl check jan create topic:news"))
+        self.assertEqual(self.attempt("acl check jan read topic:news").returncode, 6)
+        self.assertIn("add --kafka", self.attempt("acl revoke jan describe_configs cluster").stderr)
+        self.do("acl revoke jan all,describe_configs cluster --kafka")
+        self.assertEqual(self.attempt("acl check jan create topic:news").returncode, 6)
+
+    def test_only_a_client_that_may_describe_the_offsets_topic_sees_it(self):
+        self.create_user("kim")
+        for user, sees in (("root", True), ("kim", False)):
+            self.assertEqual(b"__consumer_offsets" in self.kcat("-L", config=self.certificate(user)), sees)
 
     # --- The manual
 

@@ -1,10 +1,12 @@
 """Kafka's transaction requests, one by one: delayed requests, fencing, pending offsets, isolation levels and administration."""
+import socket
+
 from gateway_scene import GatewayScene, SecuredGatewayScene
 from kafka_groups import Member, assignment, fetch_offsets, subscription
-from kafka_records import batches_in, raw_fetch
+from kafka_records import batches_in, raw_fetch, receive_produce, record_batch, send_produce
 from kafka_transactions import CONCURRENT_TRANSACTIONS, COORDINATOR_LOAD_IN_PROGRESS, NOT_ENOUGH_REPLICAS, TransactionalProducer
 from kafka_transactions import describe_producers, describe_transaction, fetch_stable_offset, list_transactions, retried
-from kafka_wire import Api, array, int8, int32, int64, string
+from kafka_wire import NO_TAGS, Api, array, compact_string, int8, int32, int64, string
 from nodes import wait_until
 from scene import main
 
@@ -73,6 +75,23 @@ class TransactionRequestsTest(GatewayScene):
         self.assertEqual((self.producer.produce(b"committed", 1), self.producer.end(commit=True)), (0, 0))
         self.assertEqual(self.client.values(self.topic), [b"committed"])
         self.assertEqual(fetch_stable_offset(self.connection, self.topic, self.topic), (0, -1))
+
+    def test_a_write_of_librdkafka_is_refused_only_if_its_connection_closes(self):
+        def librdkafka():
+            producer = self.reconnected()
+            producer.connection.call(Api.ApiVersions, 3, compact_string("librdkafka") + compact_string("2.0.2") + NO_TAGS, flexible=True)
+            return producer
+
+        abandoned, current = librdkafka(), librdkafka()
+        self.write(self.producer, b"aborted", 0)
+        self.assertEqual((self.producer.end(commit=False), self.producer.add_partition()), (0, 0))
+        delayed = record_batch(b"delayed", producer_id=abandoned.producer_id, epoch=abandoned.epoch, sequence=1, transactional=True)
+        abandoned.connection.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, 1)  # the close arrives with the request
+        send_produce(abandoned.connection, self.topic, delayed, transactional_id=self.topic)
+        abandoned.connection.socket.shutdown(socket.SHUT_WR)
+        self.assertEqual(receive_produce(abandoned.connection).error, NOT_ENOUGH_REPLICAS)
+        self.assertEqual((current.produce(b"committed", 1), self.producer.end(commit=True)), (0, 0))
+        self.assertEqual(self.client.values(self.topic), [b"committed"])
 
     def test_a_delayed_init_or_begin_changes_nothing(self):
         self.write(self.producer, b"first", 0)

@@ -31,6 +31,19 @@ class TransactionsTest(GatewayScene):
         native = [record.value for records in self.client.read(self.topic).values() for _, record in records]
         self.assertEqual((sorted(native), self.values("read_committed"), self.values("read_uncommitted")), (committed, committed, written))
 
+    def test_an_abort_with_a_write_in_flight_does_not_wait_for_the_transaction_timeout(self):
+        self.create_topic(config={"transactions": "true"})
+        producer = self.transactional_producer()
+        for number in range(24):
+            producer.begin_transaction()
+            producer.produce(self.topic, b"aborted", partition=0)
+            producer.flush(0.001 * number)
+            producer.abort_transaction(PATIENCE_S)  # half the transaction timeout
+        producer.begin_transaction()
+        produce(producer, self.topic, b"committed", partition=0)
+        producer.commit_transaction(PATIENCE_S)
+        self.assertEqual(self.client.values(self.topic), [b"committed"])
+
     def test_a_new_producer_fences_the_old_one(self):
         old = self.transactional_producer()
         old.begin_transaction()

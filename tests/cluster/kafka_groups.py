@@ -128,16 +128,16 @@ class Member:
             return error
         return _structs(response, lambda: (response.string(), response.string(), response.int16()))[0][2]
 
-    def commit(self, offsets):
+    def commit(self, offsets, leader_epoch=-1):
         """{(topic, partition): offset or (offset, metadata)} to {(topic, partition): error code}. Without a join it is no member's."""
-        return self.start_commit(offsets)()
+        return self.start_commit(offsets, leader_epoch)()
 
-    def start_commit(self, offsets):
+    def start_commit(self, offsets, leader_epoch=-1):
         out = _Request(self.connection, Api.OffsetCommit, self.version)
 
         def partition(key):
             offset, metadata = offsets[key] if isinstance(offsets[key], tuple) else (offsets[key], None)
-            return out.struct(int32(key[1]), int64(offset), out.since(6, int32(-1)), out.string(metadata))
+            return out.struct(int32(key[1]), int64(offset), out.since(6, int32(leader_epoch)), out.string(metadata))
 
         out.send(self._identity(out, instance_since=7), int64(-1) if out.version <= 4 else b"", _topics(out, offsets, partition))
 
@@ -161,8 +161,8 @@ def _by_partition(response, read):
     return {(topic, partition): value for topic, partitions in topics for partition, value in partitions}
 
 
-def fetch_offsets(connection, group, partitions=None, version=None):
-    """{(topic, partition): (offset, metadata)} of `partitions`, or of all."""
+def fetch_offsets(connection, group, partitions=None, version=None, with_epochs=False):
+    """{(topic, partition): (offset, metadata)} of `partitions`, or of all. `with_epochs` appends the leader epoch."""
     out = _Request(connection, Api.OffsetFetch, version)
     topics = out.array(None) if partitions is None else _topics(out, partitions, lambda key: int32(key[1]))
     if out.version >= 8:
@@ -173,11 +173,10 @@ def fetch_offsets(connection, group, partitions=None, version=None):
 
     def read_offset():
         offset = response.int64()
-        if out.version >= 5:
-            response.int32()
+        epoch = response.int32() if out.version >= 5 else None
         metadata, error = response.string(), response.int16()
         assert error == 0, f"OffsetFetch failed with {error}"
-        return offset, metadata
+        return (offset, metadata, epoch) if with_epochs else (offset, metadata)
 
     def read_group():
         offsets = _by_partition(response, read_offset)

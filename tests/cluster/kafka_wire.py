@@ -50,6 +50,8 @@ class Api(enum.IntEnum):
     DeleteGroups = 42
     IncrementalAlterConfigs = 44
     OffsetDelete = 47
+    DescribeUserScramCredentials = 50
+    AlterUserScramCredentials = 51
     DescribeCluster = 60
     DescribeProducers = 61
     DescribeTransactions = 65

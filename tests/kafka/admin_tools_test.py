@@ -5,6 +5,7 @@ import subprocess
 
 from engine_scene import ENGINE_TIMEOUT_S, JVM_OPTIONS, EngineScene, download_jars, main
 
+from gateway_scene import SecuredGatewayScene
 from nodes import wait_until
 from operations import Operations
 
@@ -88,6 +89,37 @@ class AdminToolsTest(EngineScene):
         self.assertRegex(self.configs("--describe --user alice"), r"'alice' are producer_byte_rate=1048576.0\n")
         self.assertIn("only for users", self.configs("--alter --client billing --add-config producer_byte_rate=1", succeeds=False))
         self.assertIn("request_percentage", self.configs("--alter --user alice --add-config request_percentage=5", succeeds=False))
+
+    def test_acls_of_an_idempotent_producer_are_listed_as_they_were_added(self):
+        self.flotilla("user", "create", "billing")
+        producer = f"--allow-principal User:billing --producer --idempotent --topic {self.topic}"
+        self.tool(TOOLS + "AclCommand", f"--add {producer}")
+        self.assertEqual(sorted(re.findall(r"operation=(\w+)", self.tool(TOOLS + "AclCommand", "--list"))),
+                         ["CREATE", "DESCRIBE", "IDEMPOTENT_WRITE", "WRITE"])
+        self.tool(TOOLS + "AclCommand", f"--remove --force {producer}")
+        self.assertNotIn("billing", self.flotilla("acl", "list"))
+
+    def test_the_offsets_topic_is_internal(self):
+        self.assertIn("__consumer_offsets", self.tool(TOOLS + "TopicCommand", "--describe"))
+        self.assertNotIn("__consumer_offsets", self.tool(TOOLS + "TopicCommand", "--list --exclude-internal"))
+
+
+class CredentialToolTest(SecuredGatewayScene):
+    def test_a_scram_credential_creates_a_user_who_can_log_in(self):
+        download_jars("broker", self.folder / "libs")
+        key = self.do("user create operator --key").strip()
+        self.do("acl grant operator alter cluster --kafka")
+        (self.folder / "client.properties").write_text(
+            f"security.protocol=SASL_SSL\nssl.truststore.type=PEM\nssl.truststore.location={self.secured.settings['ca']}\n"
+            "sasl.mechanism=PLAIN\nsasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required "
+            f'username="operator" password="{key}";\n')
+        configs = ["java", *JVM_OPTIONS.split(), "-cp", "libs/*", "kafka.admin.ConfigCommand", "--bootstrap-server", self.gateway.address,
+                   "--command-config", "client.properties", "--user", "alice", "--alter"]
+        subprocess.run([*configs, "--add-config", "SCRAM-SHA-512=[password=secret]"], cwd=self.folder, check=True, timeout=ENGINE_TIMEOUT_S,
+                       stdout=subprocess.DEVNULL)
+        for mechanism in ("SCRAM-SHA-512", "PLAIN"):
+            self.kcat("-L", config=self.sasl(mechanism, "alice", "secret"))
+        self.assertIn(b"invalid user name or password", self.try_kcat("-L", config=self.sasl("SCRAM-SHA-256", "alice", "secret")).stderr)
 
 
 if __name__ == "__main__":

@@ -1,7 +1,7 @@
 """Kafka clients of several languages and versions, each in the same scenes.
 
 A driver in drivers/ reads commands about partition 0 of one topic. `produce VALUE` prints `acknowledged`. `consume` prints the offset of
-the next record.
+the next record. The driver of KafkaJS also has `commit VALUE` and `abort VALUE`, which produce in a transaction.
 """
 import queue
 import shutil
@@ -22,8 +22,8 @@ class Driver:
         self._lines = queue.SimpleQueue()
         threading.Thread(target=self._read, daemon=True).start()
 
-    def produce(self, value):
-        assert self._run(f"produce {value}") == "acknowledged"
+    def produce(self, value, command="produce"):
+        assert self._run(f"{command} {value}") == "acknowledged"
 
     def consume(self, count):
         return [int(self._run("consume")) for _ in range(count)]
@@ -129,6 +129,16 @@ class KafkaJsTest(ClientScenes, EngineScene):
     def install(cls):
         subprocess.run(["npm", "install", "--no-audit", "--ignore-scripts", "--prefix", cls.folder, "kafkajs@2.2.4"], check=True)
         return ["node", shutil.copy(HERE / "drivers/driver.mjs", cls.folder)]
+
+    def test_transactions_go_on_after_aborts_and_on_new_connections(self):
+        self.create_topic(config={"transactions": "true"})
+        driver = self.start_driver()
+        for gateway in self.gateways:
+            for command in ("commit", "abort", "abort", "commit"):
+                driver.produce(command, command)
+            gateway.stop()
+            self.cluster.heal()
+        self.assertEqual(self.client.values(self.topic), [b"commit"] * 4)
 
 
 if __name__ == "__main__":

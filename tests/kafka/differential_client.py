@@ -1,9 +1,11 @@
 """Raw requests to a broker, which may be Kafka or a gateway. Results are plain values that compare equal where the brokers agree."""
 import collections
+import struct
 
 import kafka_groups
 import kafka_records
-from kafka_wire import Api, array, byte_string, int8, int16, int32, int64, string
+from kafka_wire import NO_TAGS, Api, array, byte_string, compact_array, compact_byte_string, compact_string
+from kafka_wire import int8, int16, int32, int64, string
 from nodes import wait_until
 
 EARLIEST, LATEST = -2, -1
@@ -100,6 +102,9 @@ class BrokerClient:
 
         return wait_until("the broker has producer ids", attempt)[0]
 
+    def init_producer_id_error(self):
+        return settled(lambda: self._call(Api.InitProducerId, 0, string(None) + int32(0)).int16())
+
     def produce(self, topic, *values, partition=0, acks=-1, **fields):
         """The error code and the base offset. `fields` are those of record_batch()."""
         return self.produce_batch(topic, kafka_records.record_batch(*values, **fields), partition=partition, acks=acks)
@@ -141,13 +146,13 @@ class BrokerClient:
         """Kafka creates its internal topics at the first of these requests."""
         return settled(lambda: self._call(Api.FindCoordinator, 1, string(key) + int8(key_type)).int16())
 
-    def commit(self, group, topic, offset, partition=0):
+    def commit(self, group, topic, offset, partition=0, leader_epoch=-1):
         """Without being a member. `offset` may be a pair of an offset and metadata."""
         member = kafka_groups.Member(self.connection, group)
-        return settled(lambda: member.commit({(topic, partition): offset})[topic, partition])
+        return settled(lambda: member.commit({(topic, partition): offset}, leader_epoch)[topic, partition])
 
     def committed(self, group):
-        return kafka_groups.fetch_offsets(self.connection, group)
+        return kafka_groups.fetch_offsets(self.connection, group, with_epochs=True)
 
     def delete_offset(self, group, topic, partition=0):
         return kafka_groups.delete_offsets(self.connection, group, [(topic, partition)])
@@ -181,6 +186,48 @@ class BrokerClient:
             return [Acl(_name_of(allows, PERMISSIONS), _name_of(what, OPERATIONS), kind, name, pattern) for what, allows in entries]
 
         return sorted(acl for acls in response.array(resource) for acl in acls)
+
+    def describe_acls_error(self, user):
+        return self._call(Api.DescribeAcls, 1, _encode_acl(EVERY_ACL, user)).int16()
+
+    def delete_no_acl_error(self):
+        response = self._call(Api.DeleteAcls, 1, array([_encode_acl(EVERY_ACL, "nobody")]))
+        response.int32()  # one result
+        return response.int16()
+
+    def authorized_operations(self, topic):
+        """The bit fields of the topic and of the cluster."""
+        return struct.unpack(">ii", self._call(Api.Metadata, 8, array([string(topic)]) + int8(0) + int8(1) + int8(1)).rest()[-8:])
+
+    def describe_group(self, group):
+        """The error code and the authorized operations."""
+        described = self._call(Api.DescribeGroups, 3, array([string(group)]) + int8(1)).rest()
+        return struct.unpack(">hi", described[4:6] + described[-4:])
+
+    # ---- SCRAM credentials
+
+    def alter_credential(self, user, mechanism, iterations=None):
+        """Without `iterations` it is deleted."""
+        item = compact_string(user) + int8(mechanism)
+        if iterations is not None:
+            item += int32(iterations) + compact_byte_string(b"salt") + compact_byte_string(bytes(32 * mechanism))
+        changes = [compact_array([item + NO_TAGS]), compact_array([])]
+        before = self.credentials(user)
+        request = b"".join(changes[::-1] if iterations else changes) + NO_TAGS
+        response = self.connection.call(Api.AlterUserScramCredentials, 0, request, True)
+        response.take(5), response.string()  # one result
+        error = response.int16()
+        if error == 0:
+            wait_until("the change is visible", lambda: self.credentials(user) != before)
+        return error
+
+    def credentials(self, user):
+        """The error code, and the iterations by mechanism."""
+        request = compact_array([compact_string(user) + NO_TAGS]) + NO_TAGS
+        response = self.connection.call(Api.DescribeUserScramCredentials, 0, request, True)
+        response.take(6), response.string(), response.take(1), response.string()  # one result
+        error, _ = response.int16(), response.string()
+        return error, dict(response.array(lambda: (response.int8(), response.int32(), response.tags())[:2]))
 
     def _call(self, api, version, body):
         response = self.connection.call(api, version, body)

@@ -1,8 +1,9 @@
 """Request sequences for differential_test.py. A script yields the name and the result of each step, and states no expected result."""
 import random
+import time
 
 from differential_client import EARLIEST, EVERY_ACL, LATEST, Acl, settled
-from kafka_records import TIMESTAMP_MS, list_offset, record_batch, records_in
+from kafka_records import TIMESTAMP_MS, batches_in, list_offset, record_batch, records_in
 from kafka_transactions import TransactionalProducer
 from nodes import wait_until
 
@@ -59,7 +60,7 @@ def log_offsets(broker, topic):
         yield f"special timestamp {timestamp} in version {version}", list_offset(broker.connection, topic, timestamp, version)[:3]
     for offset in (3, 2, 9, -2):
         yield f"delete records before {offset}", broker.delete_records(topic, offset)
-    yield "offsets after deleting records", [broker.list_offset(topic, time) for time in (EARLIEST, LATEST, TIMESTAMP_MS)]
+    yield "offsets after deleting records", [broker.list_offset(topic, timestamp) for timestamp in (EARLIEST, LATEST, TIMESTAMP_MS)]
     for offset in (-1, 2, 3, 8, 9):
         yield f"read from {offset}", broker.read(topic, offset)
     yield "delete all records", broker.delete_records(topic, -1)
@@ -78,6 +79,35 @@ def compacted_topic(broker, topic):
     broker.create_topic(topic + "-both", {"cleanup.policy": "compact,delete", "retention.ms": "-1"})
     broker.produce(topic + "-both", b"1", b"2", key=b"a")
     yield "delete records with compact,delete", broker.delete_records(topic + "-both", 1)
+
+
+def after_compaction(broker, topic):
+    """Kafka never compacts its active segment, so each check writes a new key until the older records are compacted."""
+    def values_once_compacted(name, removed):
+        def read():
+            broker.produce(name, b"", key=b"filler", timestamp_ms=int(time.time() * 1000))
+            records = [record for record in broker.read(name, 0)[1] if record.key != b"filler"]
+            return all(record.offset != removed for record in records) and records
+
+        return wait_until("the topic is compacted", read, timeout_s=120)
+
+    eager = {**COMPACTED, "max.compaction.lag.ms": "1000", "segment.ms": "100"}
+    broker.create_topic(topic, eager)
+    for key, value in ((b"a", b"1"), (b"b", b"2"), (b"a", b"3"), (b"c", b"4"), (b"b", None), (b"c", b"5")):
+        broker.produce(topic, value, key=key)
+    yield "read after compaction", values_once_compacted(topic, removed=3)
+    for offset in (1, 3):
+        yield f"fetch from the gap at {offset}", next(record for record in broker.read(topic, offset)[1])
+    yield "offsets after compaction", [broker.list_offset(topic, timestamp) for timestamp in (EARLIEST, TIMESTAMP_MS)]
+    yield "control batches after compaction", [batch for batch in batches_in(broker.fetch(topic, 0).records) if batch.is_control]
+
+
+def batch_sizes(broker, topic):
+    values = 10 * [50 * b"v"]
+    limit = len(record_batch(*values))
+    broker.create_topic(topic, {"max.message.bytes": str(limit)})
+    yield "a batch of exactly max.message.bytes", broker.produce(topic, *values)
+    yield "a batch of small records above max.message.bytes", broker.produce(topic, *values[1:], 51 * b"v")
 
 
 def transactions(broker, topic):
@@ -124,6 +154,7 @@ def committed_offsets(broker, topic):
     yield "commit beyond the end offset", broker.commit(group, topic, (7, "metadata"))
     yield "commit for a missing partition", broker.commit(group, topic, 1, partition=2)
     yield "commit with too much metadata", broker.commit(group, topic, (1, 4097 * "m"), partition=1)
+    yield "commit with a leader epoch", (broker.commit(group, topic, 8, leader_epoch=0), broker.committed(group))
     yield "commit an earlier offset", broker.commit(group, topic, 3)
     yield "commit the largest offset", broker.commit(group, topic, INT64_MAX, partition=1)
     yield "committed offsets", broker.committed(group)
@@ -174,20 +205,45 @@ def acls(broker, topic, user, signed_in):
         "delete records": lambda: signed_in.delete_records(topic, 0)[1],
         "describe configs": lambda: signed_in.configs(topic)[0],
         "alter configs": lambda: signed_in.set_config(topic, "retention.ms", "-1", validate_only=True),
-        "add partitions": lambda: signed_in.add_partitions(topic, 2, validate_only=True),
+        "add partitions": lambda: signed_in.add_partitions(topic, 3, validate_only=True),
         "create topic": lambda: signed_in.create_topic(topic + "-new", validate_only=True),
+        "alter configs of a missing topic": lambda: signed_in.set_config(topic + "-new", "retention.ms", "-1", validate_only=True),
+        "describe configs of a missing topic": lambda: signed_in.configs(topic + "-new")[0],
+        "init a producer id": signed_in.init_producer_id_error,
+        "authorized operations": lambda: signed_in.authorized_operations(topic),
+        "describe ACLs": lambda: signed_in.describe_acls_error(user),
+        "delete ACLs": signed_in.delete_no_acl_error,
+        "describe group": lambda: signed_in.describe_group(topic),
+        "commit": lambda: signed_in.commit(topic, topic, 0),
+        "delete an offset": lambda: signed_in.delete_offset(topic, topic, partition=1),
+        "delete a missing group": lambda: signed_in.delete_group(topic + "-new"),
     }
     operations = "All Read Write Create Delete Alter Describe DescribeConfigs AlterConfigs".split()
     allow_all = Acl("Allow", "All", "Topic", "*")
     cases = {"no ACL": []}
     cases |= {f"allow {name}": [Acl("Allow", name, "Topic", topic, "Prefixed")] for name in operations}
     cases |= {f"deny {name}": [allow_all, Acl("Deny", name, "Topic", topic, "Prefixed")] for name in operations}
-    cases |= {f"cluster {name}": [Acl("Allow", name, "Cluster", "kafka-cluster")] for name in ("All", "Create", "Alter", "IdempotentWrite")}
-    broker.create_topic(topic)
+    cases |= {f"cluster {name}": [Acl("Allow", name, "Cluster", "kafka-cluster")]
+              for name in "All Create Alter Describe DescribeConfigs AlterConfigs IdempotentWrite ClusterAction".split()}
+    cases |= {f"group {name}": [allow_all, Acl("Allow", name, "Group", topic, "Prefixed")] for name in operations}
+    cases["cluster Create and topic deny"] = [Acl("Allow", "Create", "Cluster", "kafka-cluster"), Acl("Deny", "Create", "Topic", "*")]
+    cases["cluster deny All"] = [allow_all, Acl("Deny", "All", "Cluster", "kafka-cluster")]
+    broker.create_topic(topic, partitions=2)
+    broker.find_coordinator(topic)
+    broker.commit(topic, topic, 0)
     for name, entries in cases.items():
         created = [broker.create_acl(user, acl) for acl in entries]
         yield f"ACL: {name}", (created, broker.acls(user), {what: request() for what, request in requests.items()})
         broker.delete_acls(user, EVERY_ACL)
+
+
+def scram_credentials(broker, user):
+    sha256, sha512 = 1, 2
+    steps = [(sha512, None), (3, 4096), (sha512, 4095), (sha512, 16385), (sha512, 4096), (sha256, None), (sha256, 8192), (sha512, 5000),
+             (sha512, None), (sha256, None)]
+    for number, (mechanism, iterations) in enumerate(steps):
+        error = broker.alter_credential(user, mechanism, iterations)
+        yield f"{number}: mechanism {mechanism}, {iterations}", (error, broker.credentials(user))
 
 
 def random_requests(broker, topic, seed, steps):

@@ -7,7 +7,7 @@ from engine_scene import download_jars, main
 
 import differential_scripts as scripts
 from differential_client import BrokerClient
-from differential_table import INTENDED, KNOWN_FAULTS
+from differential_table import INTENDED
 from gateway_scene import SecuredGatewayScene
 from kafka_broker import KafkaBroker
 from kafka_wire import KafkaConnection
@@ -36,7 +36,7 @@ class DifferentialTest(SecuredGatewayScene):
         return [(step, left, right) for (step, left), (_, right) in zip(expected, actual, strict=True)]
 
     def compare(self, script, *arguments):
-        listed = {step for name, _, steps in INTENDED + KNOWN_FAULTS if name == script.__name__ for step in steps}
+        listed = {step for name, _, steps in INTENDED if name == script.__name__ for step in steps}
         results = self.run_on_both(script, *arguments)
         self.assertLessEqual(listed, {step for step, _, _ in results}, "the table lists a step that does not exist")
         for step, expected, actual in results:
@@ -47,7 +47,7 @@ class DifferentialTest(SecuredGatewayScene):
                     self.assertTrue(actual == expected, f"\nKafka:   {pprint.pformat(expected)}\ngateway: {pprint.pformat(actual)}")
 
     def test_the_table_names_existing_scripts(self):
-        self.assertEqual([name for name, _, _ in INTENDED + KNOWN_FAULTS if not hasattr(scripts, name)], [])
+        self.assertEqual([name for name, _, _ in INTENDED if not hasattr(scripts, name)], [])
 
     def test_produce(self):
         self.compare(scripts.plain_produce)
@@ -60,6 +60,12 @@ class DifferentialTest(SecuredGatewayScene):
 
     def test_compacted_topic(self):
         self.compare(scripts.compacted_topic)
+
+    def test_reads_after_compaction(self):
+        self.compare(scripts.after_compaction)
+
+    def test_batch_sizes(self):
+        self.compare(scripts.batch_sizes)
 
     def test_transactions(self):
         self.compare(scripts.transactions)
@@ -78,6 +84,9 @@ class DifferentialTest(SecuredGatewayScene):
         at_kafka = self.kafka_client(self.kafka.sasl_address).sign_in(USER, PASSWORD)
         at_gateway = BrokerClient(self.raw_connection).sign_in(USER, key)
         self.compare(scripts.acls, (USER, at_kafka), (USER, at_gateway))
+
+    def test_scram_credentials(self):
+        self.compare(scripts.scram_credentials)
 
     def test_random_requests(self):
         for seed in range(FIRST_SEED, FIRST_SEED + SEEDS):

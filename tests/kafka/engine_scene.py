@@ -24,8 +24,8 @@ ENGINE_TIMEOUT_S = 240
 JVM_OPTIONS = "-Xmx768m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Dlog4j2.level=INFO"
 
 
-def download_jars(profile, folder):
-    options = ["--batch-mode", "--quiet", "--file", HERE / "pom.xml", "--activate-profiles", profile]
+def download_jars(profile, folder, *more_options):
+    options = ["--batch-mode", "--quiet", "--file", HERE / "pom.xml", "--activate-profiles", profile, *more_options]
     subprocess.run(["mvn", *options, "dependency:copy-dependencies", "-DincludeScope=runtime", f"-DoutputDirectory={folder}"], check=True)
 
 

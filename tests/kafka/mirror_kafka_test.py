@@ -34,11 +34,12 @@ def read_committed(bootstrap, topic, partition=0):
 
 class MirrorFromKafkaTest(EngineScene):
     NODES = 3
+    MAVEN_OPTIONS = ()
 
     @classmethod
     def setUpClass(cls):
         super().setUpClass()
-        download_jars("broker", cls.folder / "libs")
+        download_jars("broker", cls.folder / "libs", *cls.MAVEN_OPTIONS)
         cls.kafka = cls.enterClassContext(KafkaBroker(cls.folder, cls.folder / "kafka"))
 
     # ---- The manual
@@ -256,6 +257,10 @@ class MirrorFromKafkaTest(EngineScene):
                            "--timeout", "2s")
         self.assertNotEqual(done.returncode, 0)
         self.assertRegex(done.stderr, f"{address}.*Connection refused")
+
+
+class MirrorFromKafka3Test(MirrorFromKafkaTest):
+    MAVEN_OPTIONS = ("-Dkafka.version=3.9.1",)
 
 
 if __name__ == "__main__":

@@ -1,8 +1,12 @@
 """The Kafka Streams program and the Flink job of the manual, exactly-once while processes are killed."""
 import collections
 import shutil
+import time
+
+from confluent_kafka import TopicPartition
 
 from engine_scene import HERE, JVM_OPTIONS, EngineScene, code_blocks, download_jars, main, manual_section
+from gateway_scene import produce
 
 MANUAL = "stream-processing.md"
 # Enough to start a compaction in each partition of the changelog.
@@ -65,6 +69,23 @@ class StreamProcessingTest(EngineScene):
         add_words()
         application = self.java("libs", "WordCount.java")
         application.wait_until("the counts are restored from the compacted changelog", lambda: counts() == expected)
+
+    def test_a_versioned_store_restores_its_history_from_the_changelog(self):
+        download_jars("streams", self.folder / "libs")
+        for topic in ("prices", "orders", "priced"):
+            self.client.create_topic(topic, 1)
+        producer, start_ms = self.producer(), int(time.time() * 1000) - 60_000
+        for seconds, price in ((0, "3"), (20, "5")):
+            produce(producer, "prices", price, key="apple", timestamp=start_ms + 1000 * seconds)
+        for run, expected in (("first", ["first 3"]), ("restored", ["first 3", "restored 3"])):
+            application = self.java("libs", HERE / "VersionedPrices.java", self.client_config()["bootstrap.servers"], self.work / run)
+            produce(producer, "orders", run, key="apple", timestamp=start_ms + 10_000)
+            application.wait_until("the order has the old price", lambda: self.committed("priced") == expected)
+            group = self.consumer({"group.id": "pricing"})
+            inputs = [TopicPartition(topic, 0) for topic in ("prices", "orders")]
+            application.wait_until("the input is committed", lambda: [row.offset for row in group.committed(inputs)] == [2, len(expected)])
+            application.kill()
+        self.assertIn("compaction_lag_ms_min", self.flotilla("topic", "describe", "pricing-history-changelog"))
 
     def test_flink_copies_each_event_once(self):
         download_jars("flink", self.folder / "flink")

@@ -97,6 +97,15 @@ Task<client::Result<Bytes>> Cluster::CallRaw(Caller& caller, const RawRequest& r
   }
 }
 
+Task<client::Error> Cluster::RequireLevel9(std::string feature, std::stop_token stop) {
+  constexpr int32_t kLevel = 9;
+  if (feature_level_ >= kLevel) co_return client::Error();
+  const client::Error error = co_await CheckServerInfo(stop);
+  if (!error.ok() || feature_level_ >= kLevel) co_return error;
+  co_return client::Error(client::ErrorCode::kFailedPrecondition, kUnsupportedReason, client::Retry::kNever,
+                          feature + " needs feature level 9; upgrade all nodes, then run `flotilla cluster upgrade`");
+}
+
 Task<client::Error> Cluster::CheckServerInfo(std::stop_token stop) {
   Caller caller = Caller::Gateway(stop);
   CallOptions options;
@@ -110,10 +119,12 @@ Task<client::Error> Cluster::CheckServerInfo(std::stop_token stop) {
   }
   if (info.feature_level() == 0) co_return NotReady(client::reasons::kNoLeader, "the node has not loaded the cluster's metadata yet");
   if (info.feature_level() < kFeatureLevelMin) {
-    co_return NotReady("UNSUPPORTED", "the cluster has feature level " + std::to_string(info.feature_level()) + " and the gateway needs " +
-                                          std::to_string(kFeatureLevelMin) + "; upgrade all nodes, then run `flotilla cluster upgrade`");
+    co_return NotReady(kUnsupportedReason, "the cluster has feature level " + std::to_string(info.feature_level()) +
+                                               " and the gateway needs " + std::to_string(kFeatureLevelMin) +
+                                               "; upgrade all nodes, then run `flotilla cluster upgrade`");
   }
   id_ = info.cluster_id();
+  feature_level_ = std::max(feature_level_, info.feature_level());
   co_return client::Error();
 }
 

@@ -8,8 +8,10 @@
 // The request's type selects the method. All reference parameters outlive the task.
 #pragma once
 
+#include <cstdint>
 #include <stop_token>
 #include <string>
+#include <string_view>
 #include <utility>
 
 #include "client/gateway/cluster/caller.h"
@@ -21,6 +23,8 @@ class Message;
 }  // namespace google::protobuf
 
 namespace flotilla::gateway {
+
+inline constexpr std::string_view kUnsupportedReason = "UNSUPPORTED";
 
 struct CallOptions {
   // For all attempts together, beyond `wait`. The default ends before a Kafka client's request timeout.
@@ -49,6 +53,8 @@ class Cluster {
   // The cluster's UUID, after Connect.
   const std::string& id() const { return id_; }
   NodePool& nodes() { return nodes_; }
+  // UNSUPPORTED, naming `feature`, below feature level 9. Older nodes would ignore its fields.
+  Task<client::Error> RequireLevel9(std::string feature, std::stop_token stop);
 
   Task<client::Error> Call(Caller& caller, const google::protobuf::Message& request, google::protobuf::Message& response);
   Task<client::Error> Call(Caller& caller, const google::protobuf::Message& request, google::protobuf::Message& response,
@@ -62,6 +68,7 @@ class Cluster {
   EventLoop& loop_;
   NodePool& nodes_;
   std::string id_;
+  int32_t feature_level_ = 0;  // the highest that a node has reported
 };
 
 // Paces the retries of a step that the gateway needs before it can serve, and logs why the step fails.

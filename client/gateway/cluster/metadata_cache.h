@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "client/gateway/cluster/cluster.h"
+#include "client/gateway/cluster/lagging_replicas.h"
 #include "flotilla/v1/cluster.pb.h"
 
 namespace flotilla::gateway {
@@ -24,7 +25,9 @@ bool HasSetting(const v1::TopicMetadata& topic, const std::string& name, std::st
 class MetadataCache {
  public:
   // `loop` and `cluster` outlive the cache.
-  MetadataCache(EventLoop& loop, Cluster& cluster) : loop_(loop), cluster_(cluster) {}
+  MetadataCache(EventLoop& loop, Cluster& cluster) : loop_(loop), cluster_(cluster), lagging_replicas_(loop, cluster) {}
+
+  LaggingReplicas& lagging_replicas() { return lagging_replicas_; }
 
   // Asks the cluster, with the caller's grants. No `topics`: all that the caller may see. One missing or denied topic fails the call.
   // `caller` outlives the task.
@@ -61,6 +64,7 @@ class MetadataCache {
 
   EventLoop& loop_;
   Cluster& cluster_;
+  LaggingReplicas lagging_replicas_;
   std::map<std::string, Entry> entries_;      // by name
   std::map<std::string, std::string> names_;  // by topic id
   int64_t min_version_ = 0;

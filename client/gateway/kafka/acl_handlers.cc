@@ -2,6 +2,7 @@
 #include <cstddef>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <tuple>
 #include <utility>
@@ -10,6 +11,7 @@
 #include "client/cpp/client.h"
 #include "client/gateway/kafka/acl_mapping.h"
 #include "client/gateway/kafka/admin_handlers.h"
+#include "client/gateway/kafka/authorized_operations.h"
 #include "client/gateway/kafka/errors.h"
 #include "client/gateway/kafka/handlers.h"
 
@@ -103,6 +105,7 @@ AclFilter FilterOf(const wire::DescribeAclsRequest& request) {
 std::vector<wire::DescribeAclsResponseResource> AclsByResource(const AclFilter& filter, const std::vector<SubjectGrant>& grants) {
   std::vector<wire::DescribeAclsResponseResource> resources;
   std::map<std::tuple<int8_t, std::string, int8_t>, size_t> positions;
+  std::set<std::tuple<size_t, std::string, int8_t, int8_t>> listed_entries;
   for (const SubjectGrant& listed : grants) {
     const std::optional<Acl> acl = MatchGrant(filter, listed.subject, listed.grant);
     if (!acl.has_value()) continue;
@@ -114,6 +117,8 @@ std::vector<wire::DescribeAclsResponseResource> AclsByResource(const AclFilter& 
                            .pattern_type = acl->resource_pattern_type,
                            .acls = {}});
     }
+    // One of Flotilla's own grants can look the same as an ACL.
+    if (!listed_entries.emplace(position->second, acl->principal, acl->operation, acl->permission_type).second) continue;
     resources[position->second].acls.push_back(
         {.principal = acl->principal, .host = acl->host, .operation = acl->operation, .permission_type = acl->permission_type});
   }
@@ -140,10 +145,17 @@ Task<wire::CreateAclsResponse> HandleCreateAcls(Context& context, const wire::Cr
   wire::CreateAclsResponse response;
   response.results.resize(request.creations.size());
   std::map<std::string, GrantsByIndex> additions;
+  const client::Error level = co_await context.cluster().RequireLevel9("this ACL", context.caller().stop);
   for (size_t i = 0; i < request.creations.size(); ++i) {
-    const Result<SubjectGrant> mapped = ToGrant(request.creations[i]);
-    if (mapped.ok()) additions[mapped->subject][i] = mapped->grant;
-    else RejectAcl(context, mapped.status(), &response.results[i]);
+    Result<SubjectGrant> mapped = ToGrant(request.creations[i]);
+    if (!mapped.ok()) {
+      RejectAcl(context, mapped.status(), &response.results[i]);
+    } else if (level.ok() || (level.reason() == kUnsupportedReason && HasOwnEquivalent(mapped->grant))) {
+      mapped->grant.set_kafka(level.ok());
+      additions[mapped->subject][i] = mapped->grant;
+    } else {
+      SetAclError(level, &response.results[i]);
+    }
   }
   const std::map<size_t, client::Error> results =
       co_await ChangeGrantsOfSubjects<v1::AddGrantsRequest, v1::AddGrantsResponse>(context, additions);
@@ -207,6 +219,13 @@ Task<wire::DeleteAclsResponse> HandleDeleteAcls(Context& context, const wire::De
     co_await Yield(loop);
   }
 
+  // Without a removal the nodes would not be asked for the permission.
+  int32_t operations = INT32_MIN;
+  if (removals.empty()) operations = co_await ClusterOperations(context);
+  for (wire::DeleteAclsResponseFilterResult& result : response.filter_results) {
+    if (MayInclude(operations, acl_operation::kAlter)) break;
+    SetItemError(result, wire::ErrorCode::kClusterAuthorizationFailed, "deleting ACLs needs Alter on the cluster");
+  }
   const std::map<size_t, client::Error> results =
       co_await ChangeGrantsOfSubjects<v1::RemoveGrantsRequest, v1::RemoveGrantsResponse>(context, removals);
   for (size_t i = 0; i < matches.size(); ++i) {

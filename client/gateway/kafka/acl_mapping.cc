@@ -18,13 +18,18 @@ struct OperationMapping {
   v1::Action action;
 };
 
-// An action is shown as the operation of its first row.
 constexpr OperationMapping kOperationMappings[] = {
-    {acl_operation::kAll, v1::ACTION_ADMIN},          {acl_operation::kRead, v1::ACTION_READ},
-    {acl_operation::kWrite, v1::ACTION_WRITE},        {acl_operation::kCreate, v1::ACTION_CREATE},
-    {acl_operation::kDelete, v1::ACTION_DELETE},      {acl_operation::kAlter, v1::ACTION_ALTER},
-    {acl_operation::kDescribe, v1::ACTION_DESCRIBE},  {acl_operation::kDescribeConfigs, v1::ACTION_DESCRIBE},
-    {acl_operation::kAlterConfigs, v1::ACTION_ALTER},
+    {acl_operation::kAll, v1::ACTION_ADMIN},
+    {acl_operation::kRead, v1::ACTION_READ},
+    {acl_operation::kWrite, v1::ACTION_WRITE},
+    {acl_operation::kCreate, v1::ACTION_CREATE},
+    {acl_operation::kDelete, v1::ACTION_DELETE},
+    {acl_operation::kAlter, v1::ACTION_ALTER},
+    {acl_operation::kDescribe, v1::ACTION_DESCRIBE},
+    {acl_operation::kDescribeConfigs, v1::ACTION_DESCRIBE_CONFIGS},
+    {acl_operation::kAlterConfigs, v1::ACTION_ALTER_CONFIGS},
+    {acl_operation::kIdempotentWrite, v1::ACTION_IDEMPOTENT_WRITE},
+    {acl_operation::kClusterAction, v1::ACTION_CLUSTER_ACTION},
 };
 
 struct ResourceMapping {
@@ -40,13 +45,6 @@ constexpr ResourceMapping kResourceMappings[] = {
 };
 
 Status UnmappedAcl(const std::string& problem) { return Status(Reason::kInvalidArgument, problem); }
-
-std::optional<v1::Action> ActionOf(int8_t operation) {
-  for (const OperationMapping& row : kOperationMappings) {
-    if (row.operation == operation) return row.action;
-  }
-  return std::nullopt;
-}
 
 std::optional<int8_t> OperationOf(v1::Action action) {
   for (const OperationMapping& row : kOperationMappings) {
@@ -85,10 +83,6 @@ std::string PrincipalOf(std::string_view subject) {
 Status SetClusterResource(const Acl& acl, v1::Grant* grant) {
   if (acl.resource_pattern_type != acl_pattern::kLiteral || acl.resource_name != kAclClusterName) {
     return UnmappedAcl("the cluster resource must be the literal name kafka-cluster");
-  }
-  // No call needs another action on the cluster, so such a grant or denial would silently have no effect.
-  if (grant->action() != v1::ACTION_ADMIN && grant->action() != v1::ACTION_ALTER && grant->action() != v1::ACTION_DESCRIBE) {
-    return UnmappedAcl("this operation does not apply to the cluster; to allow creating topics, use Create on the topic *");
   }
   grant->set_kind(v1::RESOURCE_KIND_CLUSTER);
   return {};
@@ -140,23 +134,32 @@ bool MatchesAclResource(const AclFilter& filter, const Acl& acl) {
 
 }  // namespace
 
+v1::Action ActionOf(int8_t operation) {
+  for (const OperationMapping& row : kOperationMappings) {
+    if (row.operation == operation) return row.action;
+  }
+  return v1::ACTION_UNSPECIFIED;
+}
+
 Result<SubjectGrant> ToGrant(const Acl& acl) {
   if (!client::IsUtf8(acl.principal) || !client::IsUtf8(acl.resource_name)) return UnmappedAcl("names must be UTF-8");
   const std::optional<std::string> subject = SubjectOf(acl.principal);
   if (!subject.has_value()) return UnmappedAcl("the principal must be User:NAME, User:* or Role:NAME");
   if (acl.host != kAclWildcard) return UnmappedAcl("ACLs for a single host are not supported; use the host *");
-  if (acl.operation == acl_operation::kIdempotentWrite) return UnmappedAcl("IdempotentWrite is not needed; Write on a topic includes it");
-  const std::optional<v1::Action> action = ActionOf(acl.operation);
-  if (!action.has_value()) return UnmappedAcl("the operation is not supported");
+  const v1::Action action = ActionOf(acl.operation);
+  if (action == v1::ACTION_UNSPECIFIED) return UnmappedAcl("the operation is not supported");
   if (acl.permission_type != acl_permission::kAllow && acl.permission_type != acl_permission::kDeny) {
     return UnmappedAcl("the permission type must be ALLOW or DENY");
   }
   SubjectGrant mapped{.subject = *subject, .grant = {}};
-  mapped.grant.set_action(*action);
+  mapped.grant.set_kafka(true);
+  mapped.grant.set_action(action);
   mapped.grant.set_deny(acl.permission_type == acl_permission::kDeny);
   FLOTILLA_RETURN_IF_ERROR(SetGrantResource(acl, &mapped.grant));
   return mapped;
 }
+
+bool HasOwnEquivalent(const v1::Grant& acl) { return acl.kind() != v1::RESOURCE_KIND_CLUSTER && acl.action() <= v1::ACTION_ADMIN; }
 
 Status CheckAclFilter(const AclFilter& filter) {
   const bool known = filter.resource_type_filter >= acl_resource::kAny && filter.operation >= acl_operation::kAny &&
@@ -171,9 +174,7 @@ std::optional<Acl> MatchGrant(const AclFilter& filter, const std::string& subjec
   if (filter.principal_filter.value_or(acl->principal) != acl->principal) return std::nullopt;
   if (filter.host_filter.value_or(acl->host) != acl->host) return std::nullopt;
   if (filter.permission_type != acl_permission::kAny && filter.permission_type != acl->permission_type) return std::nullopt;
-  if (filter.operation == acl_operation::kAny) return acl;
-  if (ActionOf(filter.operation) != grant.action()) return std::nullopt;
-  acl->operation = filter.operation;
+  if (filter.operation != acl_operation::kAny && filter.operation != acl->operation) return std::nullopt;
   return acl;
 }
 

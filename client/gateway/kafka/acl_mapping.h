@@ -34,13 +34,17 @@ struct SubjectGrant {
   v1::Grant grant;
 };
 
-// INVALID_ARGUMENT: no grant has the ACL's meaning.
+// ACTION_UNSPECIFIED: Flotilla has no such operation.
+v1::Action ActionOf(int8_t operation);
+
+// A grant with `kafka` set. INVALID_ARGUMENT: no grant has the ACL's meaning.
 Result<SubjectGrant> ToGrant(const Acl& acl);
+// Whether one of Flotilla's own grants can stand for the ACL below feature level 9. It may allow describing a little more.
+bool HasOwnEquivalent(const v1::Grant& acl);
 
 // INVALID_ARGUMENT: the filter has an unknown pattern type or permission type, or an UNKNOWN value.
 Status CheckAclFilter(const AclFilter& filter);
-// Returns the grant as an ACL, if Kafka can express it and the filter matches. A filter for DescribeConfigs or AlterConfigs matches the
-// action describe or alter, and the ACL then has the filter's operation.
+// Returns the grant as an ACL, if Kafka can express it and the filter matches. Flotilla's own grants are shown by their action.
 std::optional<Acl> MatchGrant(const AclFilter& filter, const std::string& subject, const v1::Grant& grant);
 
 }  // namespace flotilla::gateway::kafka

@@ -1,4 +1,5 @@
-// The handlers for topics, configs, replicas and quotas. Most requests are a list of items, and each item succeeds or fails by itself.
+// The handlers for topics, configs, replicas, quotas and credentials. Most requests are a list of items, and each item succeeds or fails by
+// itself.
 #pragma once
 
 #include <cstddef>
@@ -13,10 +14,11 @@
 
 namespace flotilla::gateway::kafka {
 
-void RegisterTopicHandlers(DispatchTable& table);    // topic_handlers.cc
-void RegisterConfigHandlers(DispatchTable& table);   // config_handlers.cc
-void RegisterReplicaHandlers(DispatchTable& table);  // replica_handlers.cc
-void RegisterQuotaHandlers(DispatchTable& table);    // quota_handlers.cc
+void RegisterTopicHandlers(DispatchTable& table);       // topic_handlers.cc
+void RegisterConfigHandlers(DispatchTable& table);      // config_handlers.cc
+void RegisterReplicaHandlers(DispatchTable& table);     // replica_handlers.cc
+void RegisterQuotaHandlers(DispatchTable& table);       // quota_handlers.cc
+void RegisterCredentialHandlers(DispatchTable& table);  // credential_handlers.cc
 
 // The items of one request that are served concurrently.
 inline constexpr size_t kAdminItemsInFlightMax = 16;

@@ -110,6 +110,7 @@ v1::CommitOffsetsRequest ToCommitOffsets(const wire::OffsetCommitRequest& reques
     offset->set_partition(commit.partition->partition_index);
     offset->set_offset(clears ? 0 : commit.partition->committed_offset);
     offset->set_metadata(clears ? std::string(kClearedOffsetMetadata) : commit.partition->committed_metadata);
+    if (!clears && commit.partition->committed_leader_epoch >= 0) offset->set_leader_epoch(commit.partition->committed_leader_epoch);
   }
   return call;
 }
@@ -195,6 +196,7 @@ wire::OffsetCommitRequest ToOffsetCommit(const wire::TxnOffsetCommitRequest& req
     for (const wire::TxnOffsetCommitRequestPartition& partition : topic.partitions) {
       added.partitions.push_back({.partition_index = partition.partition_index,
                                   .committed_offset = partition.committed_offset,
+                                  .committed_leader_epoch = partition.committed_leader_epoch,
                                   .committed_metadata = partition.committed_metadata});
     }
   }
@@ -243,7 +245,10 @@ Task<wire::TxnOffsetCommitResponse> HandleTxnOffsetCommit(Context& context, cons
 
 wire::OffsetFetchResponsePartition ToFetchedOffset(const v1::GroupOffset& offset) {
   if (offset.metadata() == kClearedOffsetMetadata) return {.partition_index = offset.partition(), .committed_offset = kNoCommittedOffset};
-  return {.partition_index = offset.partition(), .committed_offset = offset.offset(), .metadata = offset.metadata()};
+  return {.partition_index = offset.partition(),
+          .committed_offset = offset.offset(),
+          .committed_leader_epoch = offset.has_leader_epoch() ? offset.leader_epoch() : -1,
+          .metadata = offset.metadata()};
 }
 
 std::vector<wire::OffsetFetchResponseTopic> AllCommittedOffsets(const v1::GetOffsetsResponse& committed) {
@@ -290,6 +295,7 @@ void MarkUnstableOffsets(const v1::GetOffsetsResponse& committed, std::vector<wi
     for (wire::OffsetFetchResponsePartition& partition : topic.partitions) {
       if (!pending.contains({topic.name, partition.partition_index})) continue;
       partition.committed_offset = kNoCommittedOffset;
+      partition.committed_leader_epoch = -1;
       partition.metadata.clear();
       partition.error_code = wire::ErrorCode::kUnstableOffsetCommit;
     }
@@ -306,6 +312,7 @@ Task<wire::OffsetFetchResponseGroup> FetchGroupOffsets(Context& context, const w
   if (result.error_code == wire::ErrorCode::kNone) {
     v1::GetOffsetsRequest call;
     call.set_group(group.group_id);
+    call.set_with_leader_epochs(true);
     const client::Error error = co_await context.Call(call, committed);
     result.error_code = ToGroupError(context, error, ErrorScope::kCommittedOffsets);
     if (!error.ok()) committed.Clear();

@@ -9,6 +9,7 @@
 
 #include "client/cpp/client.h"
 #include "client/gateway/kafka/admin_handlers.h"
+#include "client/gateway/kafka/offsets_topic.h"
 #include "client/gateway/kafka/topic_creation.h"
 #include "client/gateway/kafka/topic_settings.h"
 #include "client/gateway/kafka/wire/config_messages.h"
@@ -51,7 +52,12 @@ ItemResponse CheckConfigResource(Context& context, const Resource& resource) {
 // ---- DescribeConfigs
 
 Task<ConfigDescription> DescribeConfigsOfTopic(Context& context, std::string name) {
-  const client::Result<TopicSettings> read = co_await ReadTopicSettings(context, name);
+  const client::Result<TopicSettings> read = co_await ReadTopicSettings(context, context.caller(), name);
+  if (IsEmptyOffsetsTopic(name, read.error())) {
+    LayeredSettings settings;
+    settings.topic["cleanup"] = "compact";
+    co_return DescribeTopicConfigs(settings, 1);
+  }
   if (!read.ok()) co_return read.error();
   co_return DescribeTopicConfigs(read->settings, read->replication_factor);
 }
@@ -59,8 +65,9 @@ Task<ConfigDescription> DescribeConfigsOfTopic(Context& context, std::string nam
 // The replication factor that a new topic gets. Debezium reads it, and asks for it when it creates its schema history.
 Task<client::Result<std::string>> EffectiveReplicationFactor(Context& context, LayeredSettings cluster) {
   if (context.settings().default_replication_factor != 0) co_return std::to_string(context.settings().default_replication_factor);
-  const v1::ListNodesRequest call;  // one page holds all nodes
-  v1::ListNodesResponse result;
+  v1::GetMetadataRequest call;
+  call.set_nodes_only(true);
+  v1::GetMetadataResponse result;
   const client::Error error = co_await context.Call(call, result);
   if (!error.ok()) co_return error;
   int nodes = 0;
@@ -161,15 +168,29 @@ Task<wire::DescribeConfigsResponse> HandleDescribeConfigs(Context& context, cons
 
 // ---- AlterConfigs and IncrementalAlterConfigs
 
+// An empty change that is only validated: nothing but a denial matters.
+Task<client::Error> AuthorizeAlterConfigs(Context& context, std::string name) {
+  v1::UpdateConfigRequest call;
+  call.mutable_resource()->mutable_topic()->set_name(name);
+  call.set_validate_only(true);
+  v1::UpdateConfigResponse result;
+  const client::Error error = co_await context.Call(call, result);
+  co_return error.code() == client::ErrorCode::kInvalidArgument ? client::Error() : error;
+}
+
 // The settings for an edit depend on the cleanup policy, so the write is conditional on the version that was read.
 // `edits` outlives the task.
 Task<client::Error> EditTopicConfigs(Context& context, std::string name, const std::vector<ConfigEdit>& edits, bool validate_only) {
   EventLoop& loop = context.loop();
   const std::stop_token stop = context.caller().stop;
+  // The gateway reads the settings itself, because the client may be denied DescribeConfigs.
+  const client::Error denial = co_await AuthorizeAlterConfigs(context, name);
+  if (!denial.ok()) co_return denial;
+  Caller gateway = Caller::Gateway(stop);
   for (int attempt = 1; attempt <= kAlterAttemptsMax; ++attempt) {
-    const client::Result<TopicSettings> read = co_await ReadTopicSettings(context, name);
+    const client::Result<TopicSettings> read = co_await ReadTopicSettings(context, gateway, name);
     if (!read.ok()) co_return read.error();
-    const client::Result<SettingsChange> change = TranslateAndLog(context, read->settings.topic, edits);
+    const client::Result<SettingsChange> change = co_await TranslateForCluster(context, read->settings.topic, edits);
     if (!change.ok() || (change->set.empty() && change->unset.empty())) co_return change.error();
 
     v1::UpdateConfigRequest call;

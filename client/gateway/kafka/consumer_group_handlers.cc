@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "client/cpp/utf8.h"
+#include "client/gateway/kafka/authorized_operations.h"
 #include "client/gateway/kafka/group_calls.h"
 #include "client/gateway/kafka/group_fields.h"
 #include "client/gateway/kafka/handlers.h"
@@ -25,8 +26,8 @@ namespace {
 constexpr int32_t kLeaveEpoch = -1;
 constexpr int32_t kStaticLeaveEpoch = -2;
 constexpr int32_t kUnchangedRebalanceTimeout = -1;
-// Kafka's name for the sticky assignor that balances over all subscribed topics, as the coordinator's does.
 constexpr std::string_view kUniformAssignor = "uniform";
+constexpr std::string_view kRangeAssignor = "range";
 constexpr int8_t kConsumerMemberType = 1;
 // A rebalance takes about three heartbeats of the members that it affects.
 constexpr Duration kRebalanceHeartbeatInterval = std::chrono::milliseconds(500);
@@ -52,9 +53,10 @@ std::optional<wire::ConsumerGroupHeartbeatResponse> RefuseConsumerHeartbeat(Cont
   if (!client::IsUtf8(request.subscribed_topic_regex.value_or(""))) {
     return FailedConsumerHeartbeat(Code::kInvalidRegularExpression, "the regular expression is not UTF-8");
   }
-  if (!request.server_assignor || *request.server_assignor == kUniformAssignor) return std::nullopt;
-  context.LogUnsupported("a group.remote.assignor other than uniform");
-  return FailedConsumerHeartbeat(Code::kUnsupportedAssignor, "the only assignor is uniform; unset group.remote.assignor");
+  if (!request.server_assignor || *request.server_assignor == kUniformAssignor || *request.server_assignor == kRangeAssignor)
+    return std::nullopt;
+  context.LogUnsupported("a group.remote.assignor other than uniform or range");
+  return FailedConsumerHeartbeat(Code::kUnsupportedAssignor, "set group.remote.assignor to uniform or range");
 }
 
 v1::ConsumerHeartbeatRequest ToConsumerHeartbeat(const Context& context, const wire::ConsumerGroupHeartbeatRequest& request) {
@@ -70,6 +72,7 @@ v1::ConsumerHeartbeatRequest ToConsumerHeartbeat(const Context& context, const w
   call.set_member_epoch(request.member_epoch);
   call.set_session_ms(static_cast<int32_t>(context.settings().consumer_session_timeout / std::chrono::milliseconds(1)));
   if (request.member_epoch == 0) call.set_client_id(StoredClientId(context.client_id()));
+  call.set_assignor(request.server_assignor.value_or(""));
   if (request.rack_id) call.set_rack(*request.rack_id);
   if (request.rebalance_timeout_ms != kUnchangedRebalanceTimeout) call.set_rebalance_timeout_ms(request.rebalance_timeout_ms);
   if (request.subscribed_topic_regex) call.set_topic_regex(*request.subscribed_topic_regex);
@@ -104,6 +107,12 @@ Task<wire::ConsumerGroupHeartbeatResponse> HandleConsumerGroupHeartbeat(Context&
                                                                         const wire::ConsumerGroupHeartbeatRequest& request) {
   const std::optional<wire::ConsumerGroupHeartbeatResponse> refused = RefuseConsumerHeartbeat(context, request);
   if (refused) co_return *refused;
+  if (request.server_assignor == kRangeAssignor) {
+    const client::Error level = co_await context.cluster().RequireLevel9("the assignor range", context.caller().stop);
+    if (level.reason() == kUnsupportedReason)
+      co_return FailedConsumerHeartbeat(wire::ErrorCode::kUnsupportedAssignor, std::string(level.message()));
+    if (!level.ok()) co_return FailedConsumerHeartbeat(wire::ErrorCode::kCoordinatorNotAvailable, std::string(level.message()));
+  }
   const v1::ConsumerHeartbeatRequest call = ToConsumerHeartbeat(context, request);
   v1::ConsumerHeartbeatResponse result;
   const client::Error error = co_await context.Call(call, result);
@@ -159,7 +168,7 @@ wire::ConsumerGroupDescribeResponseGroup ToDescribedConsumerGroup(const v1::GetG
   described.group_state = ToKafkaGroupState(group.state());
   described.group_epoch = group.generation();
   described.assignment_epoch = group.generation();
-  described.assignor_name = kUniformAssignor;
+  described.assignor_name = group.protocol() == kRangeAssignor ? kRangeAssignor : kUniformAssignor;
   for (auto& [id, member] : members) described.members.push_back(std::move(member));
   return described;
 }
@@ -195,6 +204,7 @@ Task<wire::ConsumerGroupDescribeResponse> HandleConsumerGroupDescribe(Context& c
       request.group_ids.size(), kConcurrentGroupCallsMax,
       [&](size_t i) { return DescribeOneConsumerGroup(context, request.group_ids[i]); });
   std::vector<wire::ConsumerGroupDescribeResponseGroup> groups = co_await all;
+  if (request.include_authorized_operations) co_await FillAuthorizedGroupOperations(context, groups);
   wire::ConsumerGroupDescribeResponse response;
   response.groups = std::move(groups);
   co_return response;

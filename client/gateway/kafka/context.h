@@ -68,10 +68,13 @@ struct ConnectionState {
   SaslState sasl;
   // The name and version from ApiVersions, escaped for the log.
   std::string client_software;
+  int16_t api_versions_version = -1;
   ProduceStreams produce_streams;
   OldestBatches oldest_batches;
   // Requested when no further request is read, as when the client has closed the connection.
   std::stop_token closing;
+  // All bytes that have arrived are read, so a close would have been noticed.
+  bool awaits_request = false;
   DelayedRequestFilter delayed_requests;
   // How many partitions of the last Fetch response had more records to read. Nothing: there was no Fetch yet.
   std::optional<size_t> lagging_partitions;

@@ -5,7 +5,8 @@
 //
 // The filter remembers the state of each transactional id that the connection's client is known to have reached. A request that could be
 // older than the current state is refused with a retriable error. Its retry on the same connection proves that the client was still
-// waiting for it after that state was read.
+// waiting for it after that state was read. For a client that would not retry, a connection that stays open for a while stands in for that
+// proof (transaction_calls.cc).
 #pragma once
 
 #include <cstddef>
@@ -49,7 +50,7 @@ class DelayedRequestFilter {
   // False: refuse the request with a retriable error. `current` was read after the request arrived. Except for kInit, it has the request's
   // producer id and epoch.
   bool Admit(std::string_view transactional_id, TransactionStep step, const std::vector<Fingerprint>& items, const ProducerState& current);
-  // A request of this connection has led to `state`.
+  // The client is known to have reached `state`, as when a request of this connection has led to it.
   void Advance(std::string_view transactional_id, const ProducerState& state);
 
  private:

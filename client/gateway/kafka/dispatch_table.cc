@@ -35,6 +35,7 @@ Result<wire::Buffers> DispatchTable::AnswerApiVersions(Context& context, const B
   }
   const Result<wire::ApiVersionsRequest> request = wire::Decode<wire::ApiVersionsRequest>(body, context.version());
   if (!request.ok()) return request.status();
+  context.connection().api_versions_version = context.version();
   if (!request->client_software_name.empty()) {
     context.connection().client_software = Escaped(request->client_software_name + " " + request->client_software_version);
   }

@@ -86,6 +86,7 @@ constexpr ErrorMapping kErrorMappings[] = {
     {"TOPIC_EXISTS", KafkaCode::kTopicAlreadyExists},
     {"NOT_ENOUGH_NODES", KafkaCode::kInvalidReplicationFactor},
     {"UNKNOWN_CONFIG", KafkaCode::kInvalidConfig},
+    {"UNSUPPORTED", KafkaCode::kInvalidConfig, ErrorScope::kConfigs},
     {"INVALID_ARGUMENT", KafkaCode::kInvalidConfig, ErrorScope::kConfigs},
     {"LIMIT_EXCEEDED", KafkaCode::kInvalidConfig, ErrorScope::kConfigs},
     {"INVALID_ARGUMENT", KafkaCode::kInvalidTopicException, ErrorScope::kMetadata},

@@ -16,6 +16,7 @@
 #include "client/gateway/kafka/fetch_read_ahead.h"
 #include "client/gateway/kafka/leader_epochs.h"
 #include "client/gateway/kafka/limits.h"
+#include "client/gateway/kafka/offsets_topic.h"
 #include "client/gateway/kafka/topic_creation.h"
 #include "client/gateway/kafka/wire/fetch_records.h"
 
@@ -29,7 +30,8 @@ constexpr int32_t kFinalFetchEpoch = -1;
 class FetchOperation {
  public:
   // The arguments outlive the operation.
-  FetchOperation(Context& context, const wire::FetchRequest& request) : context_(context), request_(request) {
+  FetchOperation(Context& context, const wire::FetchRequest& request, bool offsets_topic_is_empty)
+      : context_(context), request_(request), offsets_topic_is_empty_(offsets_topic_is_empty) {
     response_.responses.reserve(request.topics.size());
     for (const wire::FetchRequestTopic& topic : request.topics) AddTopic(topic);
   }
@@ -40,6 +42,10 @@ class FetchOperation {
                                      .lagging_partitions = context_.connection().lagging_partitions,
                                      .free_memory_bytes = context_.free_response_bytes()};
     plan_ = PlanFetch(request_, conditions);
+    if (reads_.empty() && offsets_topic_is_empty_ && !has_invalid_partition_) {
+      co_await Sleep(context_.loop(), plan_.poll.wait, context_.caller().stop);
+      co_return std::move(response_);
+    }
     if (PrefetchedBytes() < plan_.poll.bytes_min) prefetched_.clear();
     co_await Read();
     if (HasStalePrefetchedRecords()) {
@@ -72,7 +78,12 @@ class FetchOperation {
       wire::FetchResponsePartition& result = results.partitions.emplace_back();
       result.partition_index = partition.partition;
       result.high_watermark = -1;
-      if (!valid || partition.fetch_offset < 0) {
+      const bool is_empty = offsets_topic_is_empty_ && topic.topic == kOffsetsTopic && partition.partition == 0;
+      if (is_empty && partition.fetch_offset == 0) {
+        result.high_watermark = result.last_stable_offset = result.log_start_offset = 0;
+        continue;
+      }
+      if (!valid || is_empty || partition.fetch_offset < 0) {
         result.error_code = valid ? wire::ErrorCode::kOffsetOutOfRange : wire::ErrorCode::kUnknownTopicOrPartition;
         has_invalid_partition_ = true;
         continue;
@@ -255,6 +266,7 @@ class FetchOperation {
 
   Context& context_;
   const wire::FetchRequest& request_;
+  const bool offsets_topic_is_empty_;
   wire::FetchResponse response_;
   std::vector<PartitionRead> reads_;
   std::vector<Partition> partitions_;               // one per read
@@ -275,7 +287,14 @@ Task<wire::FetchResponse> HandleFetch(Context& context, const wire::FetchRequest
     response.error_code = wire::ErrorCode::kFetchSessionIdNotFound;
     co_return std::move(response);
   }
-  FetchOperation operation(context, request);
+  client::Error offsets_topic;
+  if (std::ranges::count(request.topics, kOffsetsTopic, &wire::FetchRequestTopic::topic) != 0) {
+    std::vector<v1::TopicRef> topics(1);
+    topics.front().set_name(std::string(kOffsetsTopic));
+    const client::Result<std::vector<TopicPointer>> found = co_await context.metadata().Describe(context.caller(), topics);
+    offsets_topic = found.error();
+  }
+  FetchOperation operation(context, request, IsEmptyOffsetsTopic(kOffsetsTopic, offsets_topic));
   co_return co_await operation.Run();
 }
 

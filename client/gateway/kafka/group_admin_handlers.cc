@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "client/gateway/kafka/authorized_operations.h"
 #include "client/gateway/kafka/group_calls.h"
 #include "client/gateway/kafka/group_fields.h"
 #include "client/gateway/kafka/handlers.h"
@@ -119,6 +120,7 @@ Task<wire::DescribeGroupsResponse> HandleDescribeGroups(Context& context, const 
   const auto all = MapConcurrently<wire::DescribeGroupsResponseGroup>(
       request.groups.size(), kConcurrentGroupCallsMax, [&](size_t i) { return DescribeClassicGroup(context, request.groups[i]); });
   std::vector<wire::DescribeGroupsResponseGroup> groups = co_await all;
+  if (request.include_authorized_operations) co_await FillAuthorizedGroupOperations(context, groups);
   wire::DescribeGroupsResponse response;
   response.groups = std::move(groups);
   co_return response;

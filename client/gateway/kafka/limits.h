@@ -52,6 +52,8 @@ inline constexpr size_t kListedProducerIdsMax = 10'000;
 inline constexpr size_t kConnectionTransactionalIdsMax = 1'024;
 // The refused items that it remembers for each. The retry of one item is enough.
 inline constexpr size_t kRefusedItemsMax = 16;
+// How long a request that may be delayed waits for the close of its connection, if its client would not retry a refusal.
+inline constexpr Duration kDelayedRequestHold = std::chrono::milliseconds(100);
 // A handler yields to other connections after it has transcoded this many bytes.
 inline constexpr size_t kTranscodedBytesPerYield = size_t{1} << 20;
 

@@ -44,7 +44,9 @@ struct RecordDeletion {
 // outlive the task.
 Task<wire::ErrorCode> CheckCleanupPolicy(Context& context, const v1::TrimPartitionRequest& trim) {
   const std::vector<v1::TopicRef> topics(1, trim.partition().topic());
-  const client::Result<std::vector<TopicPointer>> found = co_await context.metadata().Describe(context.caller(), topics);
+  Caller gateway = Caller::Gateway(context.caller().stop);
+  const client::Result<std::vector<TopicPointer>> found = co_await context.metadata().Describe(gateway, topics);
+  if (found.error().reason() == client::reasons::kTopicNotFound) co_return wire::ErrorCode::kNone;  // the trim reports it, or a denial
   if (!found.ok()) co_return ToKafkaError(found.error(), ErrorScope::kFetch);
   if (found->empty() || !HasSetting(*found->front(), "cleanup", "compact")) co_return wire::ErrorCode::kNone;
   // A missing grant or partition is reported first.

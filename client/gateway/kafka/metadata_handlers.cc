@@ -8,9 +8,12 @@
 #include <vector>
 
 #include "client/gateway/cluster/limits.h"
+#include "client/gateway/kafka/acl_mapping.h"
+#include "client/gateway/kafka/authorized_operations.h"
 #include "client/gateway/kafka/data_handlers.h"
 #include "client/gateway/kafka/errors.h"
 #include "client/gateway/kafka/ids.h"
+#include "client/gateway/kafka/offsets_topic.h"
 #include "client/gateway/kafka/topic_creation.h"
 #include "client/gateway/kafka/wire/fetch_records.h"
 
@@ -28,12 +31,13 @@ std::optional<std::string> RackOf(const GatewayInfo& gateway) {
   return gateway.rack.empty() ? std::nullopt : std::optional<std::string>(gateway.rack);
 }
 
-// Only a partition's leader knows which followers lag, so every voter on a live node counts.
-int32_t CountInSyncReplicas(const v1::Partition& partition) {
-  const auto in_sync = [](const v1::Replica& replica) {
+// A scan for replicas that lag may be a few seconds old, and misses a partition whose leader does not respond.
+int32_t CountInSyncReplicas(Context& context, const v1::Topic& topic, const v1::Partition& partition) {
+  const auto is_live_voter = [](const v1::Replica& replica) {
     return replica.role() == v1::REPLICA_ROLE_VOTER && replica.state() != v1::REPLICA_STATE_UNREACHABLE;
   };
-  return static_cast<int32_t>(std::count_if(partition.replicas().begin(), partition.replicas().end(), in_sync));
+  const auto live = static_cast<int32_t>(std::ranges::count_if(partition.replicas(), is_live_voter));
+  return std::min(live, context.metadata().lagging_replicas().InSyncCount(topic.topic().topic_id(), partition.partition()).value_or(live));
 }
 
 // The leader's broker id is repeated for each replica. Tools compare the lengths of the lists with the replication factor and with
@@ -53,9 +57,15 @@ wire::MetadataResponsePartition DescribeKafkaPartition(Context& context, const v
     result.error_code = wire::ErrorCode::kLeaderNotAvailable;
     result.leader_id = -1;
   } else {
-    result.isr_nodes.assign(static_cast<size_t>(std::clamp(CountInSyncReplicas(partition), 1, replicas)), broker_id);
+    result.isr_nodes.assign(static_cast<size_t>(std::clamp(CountInSyncReplicas(context, topic, partition), 1, replicas)), broker_id);
   }
   return result;
+}
+
+// As in Kafka, a client that may not describe the cluster gets no operation. `operations` outlives the task.
+Task<void> FillClusterOperations(Context& context, int32_t& operations) {
+  const int32_t allowed = co_await ClusterOperations(context);
+  operations = MayInclude(allowed, acl_operation::kDescribe) ? allowed : 0;
 }
 
 class MetadataOperation {
@@ -71,7 +81,10 @@ class MetadataOperation {
     } else {
       co_await DescribeRequestedTopics();
     }
-    // There is no suspension from here on, so every leader is among the brokers.
+    if (std::ranges::any_of(found_, [](const TopicPointer& topic) { return topic->topic().replication_factor() > 1; })) {
+      co_await context_.metadata().lagging_replicas().Refresh(context_.caller().stop);
+    }
+    // There is no suspension until the topics are added, so every leader is among the brokers.
     const GatewayRegistry& gateways = context_.gateways();
     for (const GatewayInfo& gateway : gateways.live()) {
       response_.brokers.push_back(
@@ -80,6 +93,8 @@ class MetadataOperation {
     response_.cluster_id = ToKafkaClusterId(context_.cluster().id());
     response_.controller_id = gateways.self().broker_id;
     for (const TopicPointer& topic : found_) AddTopic(*topic);
+    if (lists_offsets_topic_) AddOffsetsTopic();
+    co_await AddAuthorizedOperations();
     co_return std::move(response_);
   }
 
@@ -88,9 +103,17 @@ class MetadataOperation {
   Task<void> DescribeAllTopics() {
     const Task<client::Error> describe = Describe({});
     const client::Error error = co_await describe;
+    if (error.ok()) co_await FindOffsetsTopic();
     if (error.ok() || error.code() == client::ErrorCode::kPermissionDenied || context_.caller().stop.stop_requested()) co_return;
     context_.SuppressResponse();
     context_.CloseConnection("cannot list the topics: " + error.ToString());
+  }
+
+  Task<void> FindOffsetsTopic() {
+    std::vector<v1::TopicRef> topics(1);
+    topics.front().set_name(std::string(kOffsetsTopic));
+    const client::Result<std::vector<TopicPointer>> found = co_await context_.metadata().Describe(context_.caller(), topics);
+    lists_offsets_topic_ = IsEmptyOffsetsTopic(kOffsetsTopic, found.error());
   }
 
   Task<void> DescribeRequestedTopics() {
@@ -147,6 +170,8 @@ class MetadataOperation {
     if (topics.size() > 1 && (missing || error.code() == client::ErrorCode::kPermissionDenied)) {
       halves.push_back(topics.first(topics.size() / 2));
       halves.push_back(topics.subspan(topics.size() / 2));
+    } else if (IsEmptyOffsetsTopic(topics.front().name(), error)) {
+      lists_offsets_topic_ = true;
     } else if (missing && creates_topics_ && !topics.front().name().empty()) {
       missing_.push_back(&topics.front());
     } else {
@@ -197,11 +222,30 @@ class MetadataOperation {
     }
   }
 
+  void AddOffsetsTopic() {
+    v1::TopicMetadata topic;
+    topic.mutable_topic()->mutable_topic()->set_name(std::string(kOffsetsTopic));
+    topic.add_partitions();
+    AddTopic(topic);
+    response_.topics.back().is_internal = true;
+  }
+
+  Task<void> AddAuthorizedOperations() {
+    std::vector<AuthorizationQuery> topics;
+    for (wire::MetadataResponseTopic& topic : response_.topics) {
+      if (!request_.include_topic_authorized_operations || topic.error_code != wire::ErrorCode::kNone) continue;
+      topics.push_back({.name = topic.name.value_or(""), .operations = &topic.topic_authorized_operations});
+    }
+    co_await FillAuthorizedOperations(context_, v1::RESOURCE_KIND_TOPIC, topics);
+    if (request_.include_cluster_authorized_operations) co_await FillClusterOperations(context_, response_.cluster_authorized_operations);
+  }
+
   Context& context_;
   const wire::MetadataRequest& request_;
   const bool creates_topics_;
   wire::MetadataResponse response_;
   std::vector<TopicPointer> found_;
+  bool lists_offsets_topic_ = false;
   std::vector<const v1::TopicRef*> missing_;  // to be created
 };
 
@@ -233,6 +277,7 @@ Task<wire::DescribeTopicPartitionsResponse> HandleDescribeTopicPartitions(Contex
   const wire::PartitionCursor start = request.cursor.value_or(wire::PartitionCursor());
   wire::MetadataRequest wanted;
   wanted.allow_auto_topic_creation = false;
+  wanted.include_topic_authorized_operations = true;
   if (!request.topics.empty()) {
     std::vector<wire::MetadataRequestTopic>& topics = wanted.topics.emplace();
     for (const wire::DescribeTopicPartitionsRequestTopic& topic : request.topics) topics.emplace_back().name = topic.name;
@@ -251,7 +296,8 @@ Task<wire::DescribeTopicPartitionsResponse> HandleDescribeTopicPartitions(Contex
       break;
     }
     wire::DescribedTopic& result = response.topics.emplace_back();
-    result = {.error_code = topic.error_code, .name = name, .topic_id = topic.topic_id};
+    result = {.error_code = topic.error_code, .name = name, .topic_id = topic.topic_id, .is_internal = topic.is_internal};
+    result.topic_authorized_operations = topic.topic_authorized_operations;
     for (const wire::MetadataResponsePartition& partition : topic.partitions) {
       if (name == start.topic_name && partition.partition_index < start.partition_index) continue;
       if (partitions_left-- == 0) {
@@ -277,6 +323,7 @@ Task<wire::DescribeClusterResponse> HandleDescribeCluster(Context& context, cons
     response.error_message = "a gateway is a broker endpoint; use bootstrap.servers";
     co_return std::move(response);
   }
+  if (request.include_cluster_authorized_operations) co_await FillClusterOperations(context, response.cluster_authorized_operations);
   response.cluster_id = ToKafkaClusterId(context.cluster().id());
   response.controller_id = context.gateways().self().broker_id;
   for (const GatewayInfo& gateway : context.gateways().live()) {

@@ -8,6 +8,7 @@
 
 #include "client/gateway/cluster/limits.h"
 #include "client/gateway/kafka/errors.h"
+#include "client/gateway/kafka/offsets_topic.h"
 #include "client/gateway/kafka/topic_creation.h"
 #include "flotilla/v1/consume.pb.h"
 
@@ -26,7 +27,9 @@ void AddLookupItem(const OffsetLookup& lookup, v1::ListOffsetsRequest& request) 
 }
 
 void SetLookupResult(const v1::ListOffsetsResult& result, OffsetLookup& lookup) {
-  if (result.has_error()) {
+  if (lookup.partition == 0 && result.has_error() && IsEmptyOffsetsTopic(lookup.topic, client::Error::From(result.error()))) {
+    lookup.offset = lookup.timestamp < 0 ? 0 : -1;
+  } else if (result.has_error()) {
     lookup.error = ToKafkaError(client::Error::From(result.error()), ErrorScope::kFetch);
   } else if (lookup.timestamp < 0) {
     lookup.offset = result.offsets().offset();

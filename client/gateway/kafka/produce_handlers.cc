@@ -12,6 +12,7 @@
 #include "client/gateway/kafka/data_handlers.h"
 #include "client/gateway/kafka/errors.h"
 #include "client/gateway/kafka/limits.h"
+#include "client/gateway/kafka/offsets_topic.h"
 #include "client/gateway/kafka/topic_creation.h"
 #include "client/gateway/kafka/transaction_calls.h"
 #include "client/gateway/kafka/wire/produce_records.h"
@@ -157,6 +158,7 @@ class ProduceOperation {
     }
     grown_bytes_ += batch.content.size() - std::min(batch.content.size(), partition.records.size());
     batches_.push_back({.topic = &topic, .item = ToProduceItem(partition.index, std::move(batch)), .result = &result});
+    batches_.back().item.header.set_kafka_size_bytes(static_cast<int32_t>(partition.records.size()));
     TrackOrder(topic, batches_.back().item);
   }
 
@@ -239,6 +241,8 @@ class ProduceOperation {
     for (size_t i = 0; i < results.size(); ++i) {
       SetResult(outcome, static_cast<int>(i), *results[i]);
       TrackResult(topic, ids[i], *results[i]);
+      if (IsEmptyOffsetsTopic(topic, ErrorOfItem(outcome, static_cast<int>(i))))
+        results[i]->error_code = wire::ErrorCode::kInvalidTopicException;
     }
     if (transactional_ && ErrorOfItem(outcome, 0).reason() == "TRANSACTIONS_DISABLED") co_await PrepareRetry(topic, results);
     co_await ApplyTimestampType(topic, results);

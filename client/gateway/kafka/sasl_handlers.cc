@@ -1,6 +1,6 @@
-// SASL authentication with PLAIN and SCRAM-SHA-256. The nodes verify the credentials, and apply their login limits to the client's address.
+// SASL authentication with PLAIN and SCRAM. The nodes verify the credentials, and apply their login limits to the client's address.
 // A connection authenticates at most once, and every failure closes it.
-#include <set>
+#include <algorithm>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -16,9 +16,10 @@ namespace flotilla::gateway::kafka {
 namespace {
 
 constexpr std::string_view kPlainMechanism = "PLAIN";
-constexpr std::string_view kScramMechanism = "SCRAM-SHA-256";
+constexpr std::string_view kScram256Mechanism = "SCRAM-SHA-256";
+constexpr std::string_view kScram512Mechanism = "SCRAM-SHA-512";
 
-wire::SaslHandshakeResponse Handshake(Context& context, const std::string& mechanism) {
+wire::SaslHandshakeResponse Handshake(Context& context, const std::string& mechanism, bool offers_sha512) {
   SaslState& sasl = context.connection().sasl;
   wire::SaslHandshakeResponse response;
   if (!context.settings().cluster_uses_tls) {
@@ -26,22 +27,30 @@ wire::SaslHandshakeResponse Handshake(Context& context, const std::string& mecha
     context.CloseConnection("the client uses SASL, but the nodes authenticate users only over TLS; set cluster.ca");
     return response;
   }
-  response.mechanisms = {std::string(kPlainMechanism), std::string(kScramMechanism)};
+  response.mechanisms = {std::string(kPlainMechanism), std::string(kScram256Mechanism)};
+  if (offers_sha512) response.mechanisms.emplace_back(kScram512Mechanism);
   if (sasl.next != SaslStep::kHandshake) {
     response.error_code = wire::ErrorCode::kIllegalSaslState;
     context.CloseConnection("SaslHandshake follows other requests; re-authentication is not supported");
-  } else if (mechanism != kPlainMechanism && mechanism != kScramMechanism) {
+  } else if (std::ranges::count(response.mechanisms, mechanism) == 0) {
     response.error_code = wire::ErrorCode::kUnsupportedSaslMechanism;
-    context.CloseConnection("the SASL mechanism " + Escaped(mechanism) + " is not supported; use PLAIN or SCRAM-SHA-256");
+    context.CloseConnection("the SASL mechanism " + Escaped(mechanism) +
+                            " is not supported; use PLAIN, SCRAM-SHA-256 or, from feature level 9 on, SCRAM-SHA-512");
   } else {
     sasl.next = mechanism == kPlainMechanism ? SaslStep::kPlain : SaslStep::kScramFirst;
+    sasl.uses_sha512 = mechanism == kScram512Mechanism;
     sasl.bare_tokens = context.version() == 0;
   }
   return response;
 }
 
 Task<wire::SaslHandshakeResponse> HandleSaslHandshake(Context& context, const wire::SaslHandshakeRequest& request) {
-  co_return Handshake(context, request.mechanism);
+  client::Error level;
+  if (request.mechanism != kPlainMechanism && request.mechanism != kScram256Mechanism) {
+    level = co_await context.cluster().RequireLevel9("SCRAM-SHA-512", context.caller().stop);
+  }
+  // A transient error must not look like an unsupported mechanism, which clients treat as fatal.
+  co_return Handshake(context, request.mechanism, level.reason() != kUnsupportedReason);
 }
 
 wire::SaslAuthenticateResponse RejectLogin(Context& context, wire::ErrorCode code, const std::string& message) {
@@ -98,6 +107,7 @@ Task<wire::SaslAuthenticateResponse> AuthenticateScram(Context& context, std::st
   else request.set_client_final(std::string(message));
   request.set_client_first(sasl.client_first);
   request.set_server_first(sasl.server_first);
+  request.set_mechanism(sasl.uses_sha512 ? v1::SCRAM_MECHANISM_SHA_512 : v1::SCRAM_MECHANISM_SHA_256);
   v1::LoginScramResponse login;
   Caller caller = context.caller().ForLogin();
   Cluster& cluster = context.cluster();
@@ -126,36 +136,10 @@ Task<wire::SaslAuthenticateResponse> HandleSaslAuthenticate(Context& context, co
   co_return co_await AuthenticateScram(context, message);
 }
 
-// No users in the request: all that have a password.
-Task<wire::DescribeUserScramCredentialsResponse> HandleDescribeUserScramCredentials(
-    Context& context, const wire::DescribeUserScramCredentialsRequest& request) {
-  // SCRAM-SHA-256, with the iterations of every password that the nodes hash.
-  constexpr wire::ScramCredentialInfo kCredential{.mechanism = 1, .iterations = 8'192};
-  v1::ListUsersRequest call;
-  v1::ListUsersResponse listed;
-  const client::Error error = co_await CallForAllPages(context, call, listed);
-  wire::DescribeUserScramCredentialsResponse response;
-  SetItemError(response, ToKafkaError(error, ErrorScope::kAdmin), error.message());
-  if (!error.ok()) co_return response;
-  std::set<std::string> with_password;
-  for (const v1::User& user : listed.users()) {
-    if (user.password_set()) with_password.insert(user.name());
-  }
-  std::set<std::string> wanted;
-  for (const wire::ScramUserName& user : request.users) wanted.insert(user.name);
-  for (const std::string& name : wanted.empty() ? with_password : wanted) {
-    wire::ScramUser& result = response.results.emplace_back();
-    result.user = name;
-    if (with_password.contains(name)) result.credential_infos.push_back(kCredential);
-    else SetItemError(result, wire::ErrorCode::kResourceNotFound, "the user does not exist, or has no password");
-  }
-  co_return response;
-}
-
 }  // namespace
 
 void RegisterSaslHandlers(DispatchTable& table) {
-  table.Add(&HandleDescribeUserScramCredentials);
+  RegisterCredentialHandlers(table);
   table.Add(&HandleSaslHandshake);
   table.Add(&HandleSaslAuthenticate);
 }

@@ -23,6 +23,7 @@ struct SaslState {
   SaslStep next = SaslStep::kHandshake;
   // After SaslHandshake v0, the exchange consists of bare tokens instead of SaslAuthenticate requests.
   bool bare_tokens = false;
+  bool uses_sha512 = false;
   // The first round of SCRAM, which the second round repeats to the cluster.
   std::string client_first;
   std::string server_first;

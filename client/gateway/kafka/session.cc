@@ -113,7 +113,9 @@ Task<std::optional<Session::Frame>> Session::ReadFrame() {
     const bool notified = co_await request_ended_.Wait(stop, kNoDeadline);
     if (!notified) co_return std::nullopt;
   }
+  connection_.awaits_request = true;
   const std::optional<size_t> prefix = co_await ReadSize();
+  connection_.awaits_request = false;
   if (!prefix.has_value() || !AcceptSize(*prefix)) co_return std::nullopt;
   const size_t size = *prefix;
 

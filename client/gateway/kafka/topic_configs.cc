@@ -54,10 +54,11 @@ struct TopicConfig {
   bool is_retention = false;
 
   // What a config without effect reports while it is not set: Flotilla's behavior if the config can express it, else Kafka's default.
-  // Nothing: Kafka 4 has dropped the config, and it is listed only while it is set.
+  // An equivalent has it only if its setting needs feature level 9. Nothing: Kafka 4 has dropped the config, and it is listed only while it
+  // is set.
   std::optional<std::string_view> default_value = std::nullopt;
-  // Not empty: any value but the default is refused, for this reason.
-  std::string_view refusal = {};
+  // The setting is -1 where Kafka has the largest number.
+  bool largest_is_unlimited = false;
 };
 
 constexpr TopicConfig kTopicConfigs[] = {
@@ -86,18 +87,27 @@ constexpr TopicConfig kTopicConfigs[] = {
     {.name = "leader.replication.throttled.replicas", .type = ConfigType::kList, .default_value = ""},
     {.name = "local.retention.bytes", .min = -2, .default_value = "-2"},
     {.name = "local.retention.ms", .min = -2, .default_value = "-2"},
-    {.name = "max.compaction.lag.ms", .min = 1, .default_value = kLongMaxText},
-    // Not clamped: the topic would report a size that it does not accept.
+    {.name = "max.compaction.lag.ms",
+     .min = 1,
+     .setting = "compaction_lag_ms_max",
+     .broker_name = "log.cleaner.max.compaction.lag.ms",
+     .default_value = kLongMaxText,
+     .largest_is_unlimited = true},
     {.name = "max.message.bytes",
      .type = ConfigType::kInt,
-     .min = 1,
-     .max = 32 << 20,
+     .max = kIntMax,
      .setting = "record_bytes_max",
+     .setting_min = 1,
+     .setting_max = 32 << 20,
      .broker_name = "message.max.bytes"},
     {.name = "message.downconversion.enable", .type = ConfigType::kBoolean},
     {.name = "message.format.version", .type = ConfigType::kString},
     {.name = "message.timestamp.after.max.ms", .setting = "timestamp_ahead_ms_max", .broker_name = "log.message.timestamp.after.max.ms"},
-    {.name = "message.timestamp.before.max.ms", .default_value = kLongMaxText},
+    {.name = "message.timestamp.before.max.ms",
+     .setting = "timestamp_behind_ms_max",
+     .broker_name = "log.message.timestamp.before.max.ms",
+     .default_value = kLongMaxText,
+     .largest_is_unlimited = true},
     {.name = "message.timestamp.difference.max.ms"},
     {.name = "message.timestamp.type",
      .type = ConfigType::kString,
@@ -106,8 +116,9 @@ constexpr TopicConfig kTopicConfigs[] = {
      .broker_name = "log.message.timestamp.type"},
     {.name = "min.cleanable.dirty.ratio", .type = ConfigType::kDouble, .max = 1, .default_value = "0.5"},
     {.name = "min.compaction.lag.ms",
-     .default_value = "0",
-     .refusal = "compaction cannot be delayed, and would delete records that this config protects"},
+     .setting = "compaction_lag_ms_min",
+     .broker_name = "log.cleaner.min.compaction.lag.ms",
+     .default_value = "0"},
     // The default is the majority of the topic's replicas.
     {.name = kMinInsyncReplicas, .type = ConfigType::kInt, .min = 1, .max = kIntMax},
     {.name = "preallocate", .type = ConfigType::kBoolean, .default_value = "false"},
@@ -237,9 +248,6 @@ client::Result<std::string> ParseConfigValue(const TopicConfig& config, std::str
       (!config.choices.empty() && std::none_of(config.choices.begin(), config.choices.end(), is_chosen))) {
     return InvalidConfigError(std::string(config.name) + " cannot be " + Escaped(text) + "; it takes " + ValidConfigValues(config));
   }
-  if (!config.refusal.empty() && *value != config.default_value) {
-    return UnsupportedConfigError(std::string(config.name) + "=" + *value + " is refused: " + std::string(config.refusal));
-  }
   return *std::move(value);
 }
 
@@ -260,7 +268,7 @@ std::optional<std::string> ToSettingValue(const TopicConfig& config, const std::
     if (choice.value == value) return std::string(choice.setting_value);
   }
   const int64_t number = ParseConfigNumber<int64_t>(value).value_or(-1);
-  if (number < 0) return "-1";
+  if (number < 0 || (config.largest_is_unlimited && number == kLongMax)) return "-1";
   if (config.is_retention && policy == "compact") return std::nullopt;
   return std::to_string(std::clamp(number, config.setting_min, config.setting_max));
 }
@@ -269,7 +277,7 @@ std::string FromSettingValue(const TopicConfig& config, const std::string& setti
   for (const ConfigChoice& choice : config.choices) {
     if (choice.setting_value == setting_value) return std::string(choice.value);
   }
-  return setting_value;
+  return config.largest_is_unlimited && setting_value == "-1" ? std::string(kLongMaxText) : setting_value;
 }
 
 // Values by the name in the table.
@@ -335,7 +343,6 @@ void AddSettingsOf(const TopicConfig& config, const ConfigValues& configs, Setti
 DescribedConfig DescribeConfigValue(const TopicConfig& config, std::string value, ConfigSource source) {
   std::string documentation = "Stored without effect.";
   if (!config.setting.empty()) documentation = "Flotilla's topic setting " + std::string(config.setting) + ".";
-  if (!config.refusal.empty()) documentation = "Other values are refused: " + std::string(config.refusal) + ".";
   return {.name = std::string(config.name),
           .value = std::move(value),
           .source = source,
@@ -377,6 +384,15 @@ client::Result<SettingsChange> TranslateConfigEdits(const SettingValues& current
   // Kafka's producers choose the partition themselves.
   if (old_policy == "delete" && policy != "delete") change.set.emplace("key_placement", "free");
   return change;
+}
+
+void OmitLevel9Defaults(SettingsChange& change) {
+  for (const TopicConfig& config : kTopicConfigs) {
+    if (config.setting.empty() || !config.default_value.has_value()) continue;
+    std::erase(change.unset, config.setting);
+    const auto set = change.set.find(std::string(config.setting));
+    if (set != change.set.end() && FromSettingValue(config, set->second) == config.default_value) change.set.erase(set);
+  }
 }
 
 std::vector<ConfigEdit> DeleteAllConfigs() {

@@ -1,8 +1,7 @@
-// Translates between Kafka's topic configs and Flotilla's topic settings. Pure. The table in topic_configs.cc has three kinds of config:
+// Translates between Kafka's topic configs and Flotilla's topic settings. Pure. The table in topic_configs.cc has two kinds of config:
 //
 //   equivalent      retention.ms=60000        is the setting retention_ms=60000
 //   without effect  segment.bytes=52428800    is stored as kafka.segment.bytes=52428800
-//   refused         min.compaction.lag.ms=1   would lose data if it were ignored
 //
 // A value that its equivalent cannot express is stored as well, so that the client reads back what it set: retention.ms=10 is
 // retention_ms=1000 and kafka.retention.ms=10. The stored value is reported only while it translates to the current setting, so a change
@@ -58,8 +57,11 @@ struct DescribedConfig {
 
 // The change that applies `edits`, in order, to a topic with these settings of its own. It names the settings of every edited config,
 // also those that stay the same. Deleting an unknown config does nothing.
-// UNKNOWN_CONFIG: a config or a value is not supported. INVALID_ARGUMENT: a value is invalid.
+// UNKNOWN_CONFIG: a config is not known. INVALID_ARGUMENT: a value is invalid.
 client::Result<SettingsChange> TranslateConfigEdits(const SettingValues& current, const std::vector<ConfigEdit>& edits);
+
+// For a cluster below feature level 9: leaves out the settings of that level, unless the change gives one another value than its default.
+void OmitLevel9Defaults(SettingsChange& change);
 
 // The edits that delete every Kafka config. AlterConfigs begins with them.
 std::vector<ConfigEdit> DeleteAllConfigs();

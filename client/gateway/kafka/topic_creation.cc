@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "client/cpp/client.h"
+#include "client/gateway/kafka/offsets_topic.h"
 #include "flotilla/v1/admin.pb.h"
 
 namespace flotilla::gateway::kafka {
@@ -16,7 +17,7 @@ client::Error CheckNewTopicName(const std::string& name) {
   if (!IsLegalTopicName(name)) problem = "is not legal; use 1 to 249 letters, digits, '.', '_', '-'";
   if (name == "." || name == "..") problem = "is not legal; a name cannot be '.' or '..'";
   // Tools would take such a topic for Kafka's own, and find no committed offsets or transactions in it.
-  if (name == "__consumer_offsets" || name == "__transaction_state") problem = "is reserved for an internal topic of Kafka";
+  if (name == kOffsetsTopic || name == "__transaction_state") problem = "is reserved for an internal topic of Kafka";
   if (problem.empty()) return {};
   return client::Error(client::ErrorCode::kInvalidArgument, kInvalidTopicName, client::Retry::kNever,
                        "topic name " + Escaped(name) + " " + problem);

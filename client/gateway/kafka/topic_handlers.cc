@@ -32,16 +32,18 @@ void RefuseReplicaAssignment(Context& context, ItemResponse& response) {
 
 // ---- CreateTopics
 
-client::Result<SettingsChange> SettingsOfNewTopic(Context& context, const wire::CreateTopicsRequestTopic& item) {
+// The arguments outlive the task.
+Task<client::Result<SettingsChange>> SettingsOfNewTopic(Context& context, const wire::CreateTopicsRequestTopic& item) {
   std::vector<ConfigEdit> edits;
   for (const wire::CreateTopicsRequestConfig& config : item.configs) {
     if (!config.value.has_value()) {
-      return client::Error(client::ErrorCode::kInvalidArgument, client::reasons::kInvalidArgument, client::Retry::kNever,
-                           "the value of topic config " + Escaped(config.name) + " is null");
+      co_return client::Error(client::ErrorCode::kInvalidArgument, client::reasons::kInvalidArgument, client::Retry::kNever,
+                              "the value of topic config " + Escaped(config.name) + " is null");
     }
     edits.push_back({config.name, ConfigOperation::kSet, *config.value});
   }
-  return TranslateAndLog(context, {}, edits);
+  const SettingValues none;
+  co_return co_await TranslateForCluster(context, none, edits);
 }
 
 std::vector<wire::CreateTopicsResponseConfig> ToCreatedConfigs(Context& context, const LayeredSettings& settings,
@@ -69,7 +71,7 @@ Task<void> AddCreatedConfigs(Context& context, const v1::Topic& topic, bool vali
     co_return;
   }
   const std::string name = response.name;
-  const client::Result<TopicSettings> read = co_await ReadTopicSettings(context, name);
+  const client::Result<TopicSettings> read = co_await ReadTopicSettings(context, context.caller(), name);
   if (read.ok()) {
     response.configs = ToCreatedConfigs(context, read->settings, topic.replication_factor());
   } else {
@@ -81,7 +83,7 @@ Task<wire::CreateTopicsResponseTopic> CreateOneTopic(Context& context, const wir
                                                      const wire::CreateTopicsRequestTopic& item, bool repeated) {
   wire::CreateTopicsResponseTopic response;
   response.name = item.name;
-  const client::Result<SettingsChange> change = SettingsOfNewTopic(context, item);
+  const client::Result<SettingsChange> change = co_await SettingsOfNewTopic(context, item);
   if (repeated) {
     SetItemError(response, wire::ErrorCode::kInvalidRequest, kRepeatedTopicMessage);
   } else if (!item.assignments.empty()) {

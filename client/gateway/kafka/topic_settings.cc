@@ -26,20 +26,21 @@ LayeredSettings ToLayeredSettings(const v1::GetConfigResponse& config) {
 
 // A node answers GetConfig from its own copy of the metadata, which may lag. GetMetadata makes the node catch up first. Both calls go to
 // the same node unless it fails in between.
-Task<client::Result<TopicSettings>> ReadTopicSettings(Context& context, std::string name) {
+Task<client::Result<TopicSettings>> ReadTopicSettings(Context& context, Caller& reader, std::string name) {
   std::vector<v1::TopicRef> names(1);
   names.front().set_name(name);
-  Caller& caller = context.caller();
+  Caller gateway = Caller::Gateway(reader.stop);  // DescribeConfigs does not imply Describe
   for (int attempt = 0; attempt < kSettingsReadAttemptsMax; ++attempt) {
-    const client::Result<std::vector<TopicPointer>> found = co_await context.metadata().Describe(caller, names);
-    if (!found.ok()) co_return found.error();
-    if (found->empty()) continue;
-    const v1::Topic& topic = found->front()->topic();
-
+    const client::Result<std::vector<TopicPointer>> found = co_await context.metadata().Describe(gateway, names);
+    const bool exists = found.ok() && !found->empty();
     v1::GetConfigRequest call;
-    *call.mutable_resource()->mutable_topic() = topic.topic();
+    *call.mutable_resource()->mutable_topic() = exists ? found->front()->topic().topic() : names.front();
     v1::GetConfigResponse config;
-    const client::Error error = co_await context.Call(call, config);
+    const client::Error error = co_await context.cluster().Call(reader, call, config);
+    // Only an authorized reader learns that the topic does not exist.
+    if (!found.ok()) co_return error.ok() ? found.error() : error;
+    if (!exists) continue;
+    const v1::Topic& topic = found->front()->topic();
     if (!error.ok() && error.reason() != client::reasons::kTopicNotFound) co_return error;
     if (!error.ok() || config.version() < topic.config_version()) continue;
 
@@ -63,10 +64,14 @@ Task<client::Result<LayeredSettings>> ReadClusterSettings(Context& context) {
   co_return ToLayeredSettings(config);
 }
 
-client::Result<SettingsChange> TranslateAndLog(Context& context, const SettingValues& current, const std::vector<ConfigEdit>& edits) {
+Task<client::Result<SettingsChange>> TranslateForCluster(Context& context, const SettingValues& current,
+                                                         const std::vector<ConfigEdit>& edits) {
   client::Result<SettingsChange> change = TranslateConfigEdits(current, edits);
   if (change.error().reason() == kUnknownConfigReason) context.LogUnsupported(change.error().message());
-  return change;
+  if (!change.ok() || edits.empty()) co_return change;
+  const client::Error level = co_await context.cluster().RequireLevel9("a topic setting", context.caller().stop);
+  if (level.reason() == kUnsupportedReason) OmitLevel9Defaults(*change);
+  co_return change;
 }
 
 }  // namespace flotilla::gateway::kafka

@@ -19,12 +19,13 @@ struct TopicSettings {
 };
 
 // Includes every change that was made through this gateway. `name` is a legal topic name.
-Task<client::Result<TopicSettings>> ReadTopicSettings(Context& context, std::string name);
+Task<client::Result<TopicSettings>> ReadTopicSettings(Context& context, Caller& reader, std::string name);
 
 // The cluster's settings. Its topic defaults have the names of topic settings, without "topic.".
 Task<client::Result<LayeredSettings>> ReadClusterSettings(Context& context);
 
-// TranslateConfigEdits, and a log line for what is not supported.
-client::Result<SettingsChange> TranslateAndLog(Context& context, const SettingValues& current, const std::vector<ConfigEdit>& edits);
+// TranslateConfigEdits for the cluster's feature level, and a log line for what is not supported. The arguments outlive the task.
+Task<client::Result<SettingsChange>> TranslateForCluster(Context& context, const SettingValues& current,
+                                                         const std::vector<ConfigEdit>& edits);
 
 }  // namespace flotilla::gateway::kafka

@@ -29,6 +29,23 @@ client::Error CheckProducer(const TransactionalRequest& request, const v1::Trans
   return {};
 }
 
+// librdkafka neither sends nor purges a refused batch once it aborts, and waits for the transaction timeout. KafkaJS fails the request.
+bool RetriesRefusal(Context& context) {
+  constexpr int16_t kKafkaJsApiVersionsVersion = 2;
+  const ConnectionState& connection = context.connection();
+  if (connection.api_versions_version == kKafkaJsApiVersionsVersion) return false;
+  const std::string& software = connection.client_software;
+  const bool is_librdkafka = software.find("rdkafka") != std::string::npos || software.find("confluent-kafka") != std::string::npos;
+  return !is_librdkafka || context.header().api_key != wire::ApiKey::kProduce;
+}
+
+// The close of a connection follows its delayed requests.
+Task<bool> StaysConnected(Context& context) {
+  ConnectionState& connection = context.connection();
+  const bool open = co_await Sleep(context.loop(), kDelayedRequestHold, connection.closing);
+  co_return open&& connection.awaits_request;
+}
+
 }  // namespace
 
 bool IsValidTransactionalId(std::string_view id) { return !id.empty() && id.size() <= kTransactionalIdBytesMax && client::IsUtf8(id); }
@@ -53,7 +70,14 @@ Task<client::Result<ProducerState>> AdmitTransactionalRequest(Context& context, 
   const client::Error rejection = CheckProducer(request, found.producer());
   if (!rejection.ok()) co_return rejection;
   const ProducerState current = ToProducerState(found.producer());
-  if (context.connection().delayed_requests.Admit(request.transactional_id, request.step, request.items, current)) co_return current;
+  DelayedRequestFilter& filter = context.connection().delayed_requests;
+  if (filter.Admit(request.transactional_id, request.step, request.items, current)) co_return current;
+  bool is_awaited = false;
+  if (!RetriesRefusal(context)) is_awaited = co_await StaysConnected(context);
+  if (is_awaited) {
+    filter.Advance(request.transactional_id, current);
+    co_return current;
+  }
   co_return Rejected(gateway_reasons::kPossiblyDelayed, request, "may have had another transaction since this request was sent; retry it");
 }
 

@@ -9,8 +9,9 @@ const [bootstrap, topic] = process.argv.slice(2);
 const logCreator = () => (entry) => process.stderr.write(`${JSON.stringify(entry.log)}\n`);
 const kafka = new kafkajs.Kafka({ brokers: bootstrap.split(","), logCreator });
 
-async function startProducer() {
-  const producer = kafka.producer({ idempotent: true, createPartitioner: kafkajs.Partitioners.DefaultPartitioner });
+async function startProducer(options) {
+  const createPartitioner = kafkajs.Partitioners.DefaultPartitioner;
+  const producer = kafka.producer({ idempotent: true, createPartitioner, ...options });
   await producer.connect();
   return producer;
 }
@@ -25,12 +26,18 @@ async function startConsumer() {
   return offsets;
 }
 
-let producer, offsets;
+let producer, transactional, offsets;
 for await (const line of createInterface({ input: process.stdin })) {
   const [command, value] = line.split(" ");
   if (command === "produce") {
     producer ??= await startProducer();
     await producer.send({ topic, messages: [{ partition: 0, value }] });
+    process.stdout.write("acknowledged\n");
+  } else if (command === "commit" || command === "abort") {
+    transactional ??= await startProducer({ transactionalId: topic });
+    const transaction = await transactional.transaction();
+    await transaction.send({ topic, messages: [{ partition: 0, value }] });
+    await transaction[command]();
     process.stdout.write("acknowledged\n");
   } else {
     offsets ??= await startConsumer();

@@ -53,13 +53,15 @@ TEST(KafkaRecords, NullDiffersFromEmpty) {
 
 TEST(KafkaSettings, InheritedConfigsCountOnlyIfTheyHaveAnEffect) {
   const std::map<std::string, std::string> expected = {
-      {"cleanup", "delete"},     {"kafka.segment.ms", "5"},     {"key_placement", "free"}, {"record_bytes_max", "33554432"},
-      {"retention_bytes", "-1"}, {"retention_ms", "604800000"}, {"transactions", "true"}};
+      {"cleanup", "delete"},         {"compaction_lag_ms_min", "5"},   {"kafka.segment.ms", "5"},
+      {"key_placement", "free"},     {"record_bytes_max", "33554432"}, {"retention_bytes", "-1"},
+      {"retention_ms", "604800000"}, {"transactions", "true"}};
   EXPECT_EQ(SettingsOfKafkaTopic({{.name = "retention.ms", .value = "604800000"},
                                   {.name = "segment.bytes", .value = "1000"},
                                   {.name = "segment.ms", .value = "5", .set_on_topic = true},
                                   {.name = "max.message.bytes", .value = "100000000"},
                                   {.name = "min.compaction.lag.ms", .value = "5", .set_on_topic = true},
+                                  {.name = "max.compaction.lag.ms", .value = "9223372036854775807"},
                                   {.name = "vendor.config", .value = "x", .set_on_topic = true}}),
             expected);
 }

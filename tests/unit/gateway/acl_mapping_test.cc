@@ -58,6 +58,7 @@ TEST_F(AclMappingTest, AclsBecomeGrantsAndComeBackUnchanged) {
       {AnnReads("billing", acl_pattern::kLiteral, acl_resource::kTransactionalId),
        "ann ACTION_READ RESOURCE_KIND_TRANSACTIONAL_ID:billing"},
       {With(cluster_, &Acl::operation, acl_operation::kAll), "ann ACTION_ADMIN RESOURCE_KIND_CLUSTER:"},
+      {With(cluster_, &Acl::operation, acl_operation::kIdempotentWrite), "ann ACTION_IDEMPOTENT_WRITE RESOURCE_KIND_CLUSTER:"},
       {With(orders_, &Acl::principal, "User:*"), "* ACTION_READ RESOURCE_KIND_TOPIC:orders"},
       {With(orders_, &Acl::principal, "Role:readers"), "role:readers ACTION_READ RESOURCE_KIND_TOPIC:orders"},
       {With(orders_, &Acl::permission_type, acl_permission::kDeny), "ann deny ACTION_READ RESOURCE_KIND_TOPIC:orders"},
@@ -71,12 +72,10 @@ TEST_F(AclMappingTest, AclsBecomeGrantsAndComeBackUnchanged) {
 }
 
 TEST_F(AclMappingTest, AnAclThatWouldChangeItsMeaningIsRejected) {
-  for (const Acl& acl :
-       {With(orders_, &Acl::host, "10.0.0.7"), With(orders_, &Acl::principal, "Group:ops"),
-        With(orders_, &Acl::principal, "User:role:readers"), With(orders_, &Acl::permission_type, acl_permission::kAny),
-        With(orders_, &Acl::operation, acl_operation::kAny), With(orders_, &Acl::resource_type, acl_resource::kAny),
-        With(cluster_, &Acl::operation, acl_operation::kCreate), With(cluster_, &Acl::operation, acl_operation::kClusterAction),
-        AnnReads("", acl_pattern::kPrefixed), AnnReads("orders", acl_pattern::kMatch), AnnReads("\xff")}) {
+  for (const Acl& acl : {With(orders_, &Acl::host, "10.0.0.7"), With(orders_, &Acl::principal, "Group:ops"),
+                         With(orders_, &Acl::principal, "User:role:readers"), With(orders_, &Acl::permission_type, acl_permission::kAny),
+                         With(orders_, &Acl::operation, acl_operation::kAny), With(orders_, &Acl::resource_type, acl_resource::kAny),
+                         AnnReads("", acl_pattern::kPrefixed), AnnReads("orders", acl_pattern::kMatch), AnnReads("\xff")}) {
     EXPECT_EQ(GrantText(acl), "unmapped");
   }
 }
@@ -102,9 +101,9 @@ TEST_F(AclMappingTest, EachFieldOfAFilterNarrowsIt) {
   EXPECT_FALSE(CheckAclFilter(Filter(0)).ok());
 }
 
-TEST_F(AclMappingTest, AConfigsAclIsFoundByItsOwnFilter) {
+TEST_F(AclMappingTest, AConfigsAclIsFoundOnlyByItsOwnFilter) {
   const Acl acl = With(orders_, &Acl::operation, acl_operation::kAlterConfigs);
-  EXPECT_EQ(Match(Filter(), acl).value_or(Acl()).operation, acl_operation::kAlter);
+  EXPECT_FALSE(Match(With(Filter(), &AclFilter::operation, acl_operation::kAlter), acl));
   EXPECT_EQ(Match(With(Filter(), &AclFilter::operation, acl.operation), acl).value_or(Acl()).operation, acl.operation);
 }
 

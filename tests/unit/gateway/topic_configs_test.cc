@@ -54,6 +54,9 @@ TEST_F(TopicConfigsTest, AnEquivalentBecomesItsSettingAndReadsBack) {
       {"compression.type", "zstd", "compression", "zstd"},
       {"compression.type", "producer", "compression", "none"},
       {"delete.retention.ms", "0", "tombstone_retention_ms", "0"},
+      {"max.compaction.lag.ms", "9223372036854775807", "compaction_lag_ms_max", "-1"},
+      {"min.compaction.lag.ms", "60000", "compaction_lag_ms_min", "60000"},
+      {"message.timestamp.before.max.ms", "0", "timestamp_behind_ms_max", "0"},
       {"max.message.bytes", "33554432", "record_bytes_max", "33554432"},
       {"message.timestamp.after.max.ms", "9223372036854775807", "timestamp_ahead_ms_max", "9223372036854775807"},
       {"message.timestamp.type", "LogAppendTime", "timestamp_type", "append"},
@@ -153,7 +156,7 @@ TEST_F(TopicConfigsTest, InvalidValuesAreRefused) {
                                                                  {"retention.ms", "1h"},
                                                                  {"retention.ms", ""},
                                                                  {"retention.bytes", "9223372036854775808"},
-                                                                 {"max.message.bytes", "33554433"},
+                                                                 {"max.message.bytes", "2147483648"},
                                                                  {"min.cleanable.dirty.ratio", "nan"},
                                                                  {"preallocate", "yes"},
                                                                  {"message.timestamp.type", "create"},
@@ -166,9 +169,14 @@ TEST_F(TopicConfigsTest, InvalidValuesAreRefused) {
   }
 }
 
-TEST_F(TopicConfigsTest, ACompactionLagIsRefused) {
-  EXPECT_EQ(TrySet("min.compaction.lag.ms", "1").reason(), kUnknownConfigReason);
-  EXPECT_TRUE(TrySet("min.compaction.lag.ms", "0").ok());
+TEST_F(TopicConfigsTest, AnOlderClusterGetsANewSettingOnlyIfItWouldHaveAnEffect) {
+  std::vector<ConfigEdit> edits = DeleteAllConfigs();
+  edits.push_back({"min.compaction.lag.ms", ConfigOperation::kSet, "0"});
+  edits.push_back({"max.compaction.lag.ms", ConfigOperation::kSet, "1000"});
+  SettingsChange change = *TranslateConfigEdits({}, edits);
+  OmitLevel9Defaults(change);
+  EXPECT_EQ(change.set, (SettingValues{{"compaction_lag_ms_max", "1000"}}));
+  EXPECT_THAT(change.unset, testing::Not(testing::Contains("timestamp_behind_ms_max")));
 }
 
 TEST_F(TopicConfigsTest, AnUnknownConfigCanBeDeletedButNotSet) {

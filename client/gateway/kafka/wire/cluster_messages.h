@@ -172,6 +172,66 @@ struct DescribeUserScramCredentialsResponse {
   }
 };
 
+// ---- AlterUserScramCredentials
+
+struct ScramDeletion {
+  std::string name;
+  int8_t mechanism = 0;
+
+  static void Fields(auto& m, auto& field) {
+    field(m.name);
+    field(m.mechanism);
+  }
+};
+
+struct ScramUpsertion {
+  std::string name;
+  int8_t mechanism = 0;
+  int32_t iterations = 0;
+  Bytes salt;
+  Bytes salted_password;
+
+  static void Fields(auto& m, auto& field) {
+    field(m.name);
+    field(m.mechanism);
+    field(m.iterations);
+    field(m.salt);
+    field(m.salted_password);
+  }
+};
+
+struct AlterUserScramCredentialsRequest {
+  std::vector<ScramDeletion> deletions;
+  std::vector<ScramUpsertion> upsertions;
+
+  static void Fields(auto& m, auto& field) {
+    field(m.deletions);
+    field(m.upsertions);
+  }
+};
+
+struct AlteredScramUser {
+  std::string user;
+  ErrorCode error_code = ErrorCode::kNone;
+  std::optional<std::string> error_message;
+
+  static void Fields(auto& m, auto& field) {
+    field(m.user);
+    field(m.error_code);
+    field(m.error_message, Nullable());
+  }
+};
+
+struct AlterUserScramCredentialsResponse {
+  int32_t throttle_time_ms = 0;
+  std::vector<AlteredScramUser> results;
+
+  static void Fields(auto& m, auto& field) {
+    field(m.throttle_time_ms);
+    field(m.results);
+  }
+};
+
 // ---- Metadata
 
 struct MetadataRequestTopic {

@@ -1,0 +1,19 @@
+// Kafka's internal topic of committed offsets. Tools look for it, so the gateway shows an empty one with a single partition.
+//
+// Each request asks the nodes for a topic of that name first. They check the client's grants, and a real topic takes precedence.
+#pragma once
+
+#include <string_view>
+
+#include "client/cpp/error.h"
+
+namespace flotilla::gateway::kafka {
+
+inline constexpr std::string_view kOffsetsTopic = "__consumer_offsets";
+
+// `error` is the nodes' response to a call about `topic`.
+inline bool IsEmptyOffsetsTopic(std::string_view topic, const client::Error& error) {
+  return topic == kOffsetsTopic && error.reason() == client::reasons::kTopicNotFound;
+}
+
+}  // namespace flotilla::gateway::kafka

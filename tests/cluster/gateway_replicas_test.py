@@ -1,0 +1,62 @@
+"""What Kafka's clients see of three nodes: the ISR, the limit of a forwarded batch, and the internal topic of offsets."""
+import json
+
+from confluent_kafka import KafkaError, KafkaException, TopicPartition
+from confluent_kafka.admin import ConfigResource
+
+from gateway_scene import GatewayScene, consume, produce
+from kafka_records import raw_fetch, raw_produce, record_batch
+from nodes import PATIENCE_S, wait_until
+from operations import Operations
+from scene import main
+
+OFFSETS_TOPIC = "__consumer_offsets"
+
+
+class ReplicasTest(GatewayScene):
+    NODES = 3
+
+    def test_the_isr_leaves_out_a_live_replica_until_it_has_caught_up(self):
+        self.create_topic()
+        admin, operations = self.admin(), Operations(self.cluster)
+
+        def in_sync():
+            return len(admin.list_topics(self.topic, PATIENCE_S).topics[self.topic].partitions[0].isrs)
+
+        for _ in range(20):
+            self.assert_written(self.client.write(self.topic, b"x" * 1_000_000))
+        wait_until("all replicas are in sync", lambda: in_sync() == 3)
+        self.flotilla("cluster", "config", "--set", "move_rate_bytes=64KiB")
+        follower = operations.id_of(self.cluster.others(self.cluster.leader_of(self.topic))[0])
+        self.flotilla("partition", "rebuild", f"{self.topic}/0", "--node", str(follower), "--yes")
+        wait_until("the replica is left out", lambda: in_sync() == 2)
+        self.flotilla("cluster", "config", "--unset", "move_rate_bytes")
+        wait_until("the replica has caught up", lambda: in_sync() == 3)
+
+    def test_max_message_bytes_limits_the_compressed_batch(self):
+        self.create_topic(partitions=3)
+        document = json.dumps([{"id": number, "state": "shipped"} for number in range(80_000)]).encode()
+        self.assertGreater(len(document), 2_600_000)
+        large = {"message.max.bytes": 8 << 20}
+        for partition in range(3):
+            produce(self.producer({**large, "compression.type": "zstd"}), self.topic, document, partition=partition)
+        with self.assertRaises(KafkaException) as raised:
+            produce(self.producer(large), self.topic, document)
+        self.assertEqual(raised.exception.args[0].code(), KafkaError.MSG_SIZE_TOO_LARGE)
+        consumer = self.consumer()
+        consumer.assign([TopicPartition(self.topic, partition, 0) for partition in range(3)])
+        self.assertEqual([message.value() == document for message in consume(consumer, 3)], [True] * 3)
+
+    def test_the_offsets_topic_is_empty_and_takes_no_records(self):
+        admin, connection = self.admin(), self.raw_connection()
+        self.assertEqual(list(admin.list_topics(timeout=PATIENCE_S).topics[OFFSETS_TOPIC].partitions), [0])
+        [configs] = admin.describe_configs([ConfigResource("topic", OFFSETS_TOPIC)]).values()
+        self.assertEqual(configs.result()["cleanup.policy"].value, "compact")
+        self.assertEqual(self.kcat("-C", "-t", OFFSETS_TOPIC, "-e"), b"")
+        self.assertEqual(raw_fetch(connection, [(OFFSETS_TOPIC, 0, 1)])[0].error, KafkaError.OFFSET_OUT_OF_RANGE)
+        self.assertEqual(raw_produce(connection, OFFSETS_TOPIC, record_batch(b"a")).error, KafkaError.TOPIC_EXCEPTION)
+        self.assertNotIn(OFFSETS_TOPIC, self.flotilla("topic", "list"))
+
+
+if __name__ == "__main__":
+    main()
