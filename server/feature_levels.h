@@ -49,12 +49,12 @@ inline constexpr Feature kAccessExport{7, "Exporting and importing users with th
 
 inline constexpr Feature kQueues{8, "Work queues, grants on them, and the setting dead_letters_of."};
 
-inline constexpr Feature kKafkaAcls{9, "Grants with the meaning of Kafka's ACLs, and batches of access checks."};
-inline constexpr Feature kScramCredentials{9, "SCRAM-SHA-512, and passwords that the caller has hashed."};
+inline constexpr Feature kKafkaAcls{9, "Grants with the meaning of Kafka's ACLs, and authorized operations."};
+inline constexpr Feature kScramCredentials{9, "SCRAM-SHA-512, and altering SCRAM credentials through Kafka's API."};
 inline constexpr Feature kCompactionLag{9, "The settings compaction_lag_ms_min, compaction_lag_ms_max and timestamp_behind_ms_max."};
 inline constexpr Feature kRangeAssignor{9, "The assignor range for members of ConsumerHeartbeat."};
 inline constexpr Feature kOffsetLeaderEpochs{9, "Committed offsets have a leader epoch."};
-inline constexpr Feature kPurgedGroupTopics{9, "A group remembers its purged topics, which a coordinator's stale metadata may still have."};
+inline constexpr Feature kPurgedTopics{9, "A new coordinator of a group or a queue never reads a purged topic again."};
 
 // Every feature, ordered by level.
 inline constexpr std::array kAll = {kBase,
@@ -86,7 +86,7 @@ inline constexpr std::array kAll = {kBase,
                                     kCompactionLag,
                                     kRangeAssignor,
                                     kOffsetLeaderEpochs,
-                                    kPurgedGroupTopics};
+                                    kPurgedTopics};
 
 inline constexpr uint32_t kLowestLevel = kAll.front().level;
 inline constexpr uint32_t kHighestLevel = kAll.back().level;

@@ -46,8 +46,8 @@ constexpr std::array kKeys = {
               .min = 1,
               .max = kNoEnd,
               .unlimited = true,
-              .doc = "How long after its append a record is compacted at the latest, in milliseconds. The time is at least 5 seconds, and "
-                     "at least twice compaction_lag_ms_min. -1 means no limit."},
+              .doc = "How long a record may stay after a newer one with its key was appended, in milliseconds. A value below 5 seconds, "
+                     "or below twice compaction_lag_ms_min, acts as that. -1 means no limit."},
     ConfigKey{.name = "compaction_lag_ms_min",
               .scope = ConfigScope::kTopic,
               .type = ConfigType::kInteger,
@@ -131,7 +131,7 @@ constexpr std::array kKeys = {
               .min = 1,
               .max = 32 * kMiB,
               .doc = "The maximum size of a serialized record, in bytes. A request is limited to 8 MiB, so a larger record must be sent "
-                     "compressed. For Kafka's clients it limits the batch as they send it instead."},
+                     "compressed. For Kafka's clients it limits the compressed batch, as max.message.bytes does."},
     ConfigKey{.name = "retention_bytes",
               .scope = ConfigScope::kTopic,
               .type = ConfigType::kInteger,
@@ -237,15 +237,27 @@ size_t EditDistance(std::string_view a, std::string_view b) {
   return row[b.size()];
 }
 
+// Sorted, so that Kafka's min.compaction.lag.ms has those of compaction_lag_ms_min.
+std::vector<std::string_view> WordsOfSetting(std::string_view name) {
+  std::vector<std::string_view> words;
+  for (size_t start = 0, end = 0; start < name.size(); start = end + 1) {
+    end = std::min(name.find_first_of("._-", start), name.size());
+    words.push_back(name.substr(start, end - start));
+  }
+  std::ranges::sort(words);
+  return words;
+}
+
 // The name in the scope that is most like `name`.
 std::string MostAlike(ConfigScope scope, std::string_view name) {
   static constexpr size_t kComparedBytesMax = 128;
+  name = name.substr(0, kComparedBytesMax);
   std::string best;
   size_t best_distance = std::numeric_limits<size_t>::max();
   for (const ConfigKey& key : kKeys) {
     if (!IsIn(scope, key)) continue;
     const std::string candidate = NameIn(scope, key);
-    const size_t distance = EditDistance(name.substr(0, kComparedBytesMax), candidate);
+    const size_t distance = WordsOfSetting(name) == WordsOfSetting(candidate) ? 0 : EditDistance(name, candidate);
     if (distance >= best_distance) continue;
     best = candidate;
     best_distance = distance;

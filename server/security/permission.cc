@@ -57,7 +57,8 @@ bool CoversOperation(const SubjectGrant& acl, const Need& need) {
   const Action needed = need.kafka.operation == Action::kNone ? need.action : need.kafka.operation;
   if (needed == Action::kAdmin) return false;
   if (granted == needed || granted == Action::kAdmin) return true;
-  if (acl.deny()) return false;
+  // Without Describe, a client of Kafka cannot find the coordinator.
+  if (acl.deny()) return granted == Action::kDescribe && (need.kind == Kind::kGroup || need.kind == Kind::kTransactionalId);
   if (needed == Action::kDescribeConfigs) return granted == Action::kAlterConfigs;
   return needed == Action::kDescribe &&
          (granted == Action::kRead || granted == Action::kWrite || granted == Action::kDelete || granted == Action::kAlter);
@@ -239,7 +240,7 @@ Status Permit(const Image& image, std::string_view user, const Need& need) {
 
 bool Sees(const Image& image, std::string_view user, Kind kind, std::string_view name) {
   if (user.empty() || ModeOf(image) != Mode::kOn) return true;
-  const KafkaNeed kafka{.on_cluster = kind == Kind::kUser ? Action::kDescribe : Action::kNone};
+  const KafkaNeed kafka{.on_cluster = kind == Kind::kUser || kind == Kind::kGroup ? Action::kDescribe : Action::kNone};
   return Judge(image, user, {.action = Action::kDescribe, .kind = kind, .name = std::string(name), .kafka = kafka}).allowed;
 }
 
@@ -331,6 +332,7 @@ Need NeedOf(const SubjectGrant& grant) {
   if (action == Action::kDescribeConfigs) need.action = Action::kDescribe;
   if (action == Action::kAlterConfigs) need.action = Action::kAlter;
   if (action == Action::kCreate && need.kind == Kind::kTopic && !grant.kafka()) need.kafka.on_cluster = Action::kCreate;
+  if (action == Action::kDescribe && need.kind == Kind::kUser) need.kafka.on_cluster = Action::kDescribe;
   return need;
 }
 

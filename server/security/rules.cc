@@ -133,7 +133,7 @@ constexpr Rule kRules[] = {
     {"AdminService/CreateTopic", kChange, {Topic(kCreate).OrOnCluster(kCreate), ReadIfDeadLettersOfChanges("topic")}},
     {"AdminService/GetTopic", kUnthrottled, {Topic(kDescribe)}},
     {"AdminService/ListTopics"},
-    {"AdminService/DeleteTopic", kChange, {Topic(kDelete)}},
+    {"AdminService/DeleteTopic", kChange, {Topic(kDelete).OrOnCluster(kDelete), Topic(kDelete).InKafka(kDescribe).OrOnCluster(kDelete)}},
     // Under a new name the records would be readable for others.
     {"AdminService/UndeleteTopic", kChange, {DeletedTopic(kCreate), DeletedTopic(kRead), Topic(kCreate, "new_name", kIfAny)}},
     {"AdminService/SetReplicationFactor", kChange, {Topic(kAlter)}},

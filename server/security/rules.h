@@ -53,7 +53,9 @@ struct Term {
   // Kafka asks for this operation on the resource.
   constexpr Term InKafka(Action operation) const { return {action, kind, field, absent, form, {.operation = operation}}; }
   // In Kafka, this operation on the cluster is enough.
-  constexpr Term OrOnCluster(Action operation) const { return {action, kind, field, absent, form, {.on_cluster = operation}}; }
+  constexpr Term OrOnCluster(Action operation) const {
+    return {action, kind, field, absent, form, {.operation = kafka.operation, .on_cluster = operation}};
+  }
 };
 
 struct Rule {

@@ -2,7 +2,7 @@
 import json
 
 from confluent_kafka import KafkaError, KafkaException, TopicPartition
-from confluent_kafka.admin import ConfigResource
+from confluent_kafka.admin import ConfigResource, NewPartitions
 
 from gateway_scene import GatewayScene, consume, produce
 from kafka_records import raw_fetch, raw_produce, record_batch
@@ -55,6 +55,9 @@ class ReplicasTest(GatewayScene):
         self.assertEqual(self.kcat("-C", "-t", OFFSETS_TOPIC, "-e"), b"")
         self.assertEqual(raw_fetch(connection, [(OFFSETS_TOPIC, 0, 1)])[0].error, KafkaError.OFFSET_OUT_OF_RANGE)
         self.assertEqual(raw_produce(connection, OFFSETS_TOPIC, record_batch(b"a")).error, KafkaError.TOPIC_EXCEPTION)
+        for change in (admin.delete_topics([OFFSETS_TOPIC]), admin.create_partitions([NewPartitions(OFFSETS_TOPIC, 2)]),
+                       admin.alter_configs([ConfigResource("topic", OFFSETS_TOPIC, {"retention.ms": "5000"})])):
+            self.assertRaisesRegex(KafkaException, "INVALID_REQUEST|INVALID_CONFIG", list(change.values())[0].result)
         self.assertNotIn(OFFSETS_TOPIC, self.flotilla("topic", "list"))
 
 

@@ -2,7 +2,8 @@
 from confluent_kafka import KafkaException, TopicPartition
 
 from gateway_scene import GatewayScene, consume, produce
-from nodes import PATIENCE_S
+from kafka_transactions import list_transactions
+from nodes import PATIENCE_S, wait_until
 from scene import main
 
 
@@ -10,8 +11,8 @@ class TransactionsTest(GatewayScene):
     GATEWAYS = 2
     GATEWAY_SETTINGS = {"topics": {"partitions": 4}}
 
-    def transactional_producer(self):
-        producer = self.producer({"transactional.id": self.topic, "topic.metadata.refresh.fast.interval.ms": 10})
+    def transactional_producer(self, config=None):
+        producer = self.producer({"transactional.id": self.topic, "topic.metadata.refresh.fast.interval.ms": 10, **(config or {})})
         producer.init_transactions(PATIENCE_S)
         return producer
 
@@ -32,13 +33,21 @@ class TransactionsTest(GatewayScene):
         self.assertEqual((sorted(native), self.values("read_committed"), self.values("read_uncommitted")), (committed, committed, written))
 
     def test_an_abort_with_a_write_in_flight_does_not_wait_for_the_transaction_timeout(self):
-        self.create_topic(config={"transactions": "true"})
-        producer = self.transactional_producer()
-        for number in range(24):
-            producer.begin_transaction()
-            producer.produce(self.topic, b"aborted", partition=0)
-            producer.flush(0.001 * number)
-            producer.abort_transaction(PATIENCE_S)  # half the transaction timeout
+        self.create_topic(partitions=2, config={"transactions": "true"})
+        producer, connection = self.transactional_producer({"linger.ms": 10_000}), self.raw_connection()
+        [node] = self.cluster.nodes
+        producer.begin_transaction()
+        produce(producer, self.topic, b"aborted", partition=1)
+        producer.abort_transaction(PATIENCE_S)
+        producer.begin_transaction()
+        producer.produce(self.topic, b"aborted", partition=0)  # a first batch in a later transaction could be a delayed one
+        wait_until("the transaction is open", lambda: any(row[0] == self.topic for row in list_transactions(connection, ["Ongoing"])[1]))
+        node.pause()
+        self.addCleanup(node.resume)
+        self.assertEqual(producer.flush(0.2), 1)
+        # The abort purges this record, so the write in flight gets its response after the purge.
+        producer.produce(self.topic, b"purged", partition=0, on_delivery=lambda *_: node.resume())
+        producer.abort_transaction(PATIENCE_S)  # half the transaction timeout
         producer.begin_transaction()
         produce(producer, self.topic, b"committed", partition=0)
         producer.commit_transaction(PATIENCE_S)

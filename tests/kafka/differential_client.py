@@ -157,6 +157,9 @@ class BrokerClient:
     def delete_offset(self, group, topic, partition=0):
         return kafka_groups.delete_offsets(self.connection, group, [(topic, partition)])
 
+    def lists_group(self, group):
+        return any(row[0] == group for row in kafka_groups.list_groups(self.connection))
+
     def delete_group(self, group):
         return settled(lambda: kafka_groups.delete_groups(self.connection, group)[group])
 
@@ -225,7 +228,10 @@ class BrokerClient:
         """The error code, and the iterations by mechanism."""
         request = compact_array([compact_string(user) + NO_TAGS]) + NO_TAGS
         response = self.connection.call(Api.DescribeUserScramCredentials, 0, request, True)
-        response.take(6), response.string(), response.take(1), response.string()  # one result
+        response.int32()  # the throttle time
+        if error := response.int16():
+            return error, {}
+        response.string(), response.take(1), response.string()  # one result
         error, _ = response.int16(), response.string()
         return error, dict(response.array(lambda: (response.int8(), response.int32(), response.tags())[:2]))
 

@@ -187,6 +187,10 @@ def configs(broker, topic):
     for number, (name, value) in enumerate((name, value) for name in values for value in values[name]):
         yield f"create with {name}={value}", broker.create_topic(f"{topic}-{number}", {name: value})
         yield f"describe {name}={value}", broker.configs(f"{topic}-{number}")
+    for lag in ("9001", "9000"):
+        lags = {"min.compaction.lag.ms": lag, "max.compaction.lag.ms": "9000"}
+        yield f"create with {lags}", broker.create_topic(topic + "-lags", lags)
+    yield "set a maximum lag below the minimum", broker.set_config(topic + "-lags", "max.compaction.lag.ms", "8999")
 
 
 def timestamp_limits(broker, topic):
@@ -213,6 +217,9 @@ def acls(broker, topic, user, signed_in):
         "authorized operations": lambda: signed_in.authorized_operations(topic),
         "describe ACLs": lambda: signed_in.describe_acls_error(user),
         "delete ACLs": signed_in.delete_no_acl_error,
+        "delete a missing topic": lambda: signed_in.delete_topic(topic + "-new"),
+        "describe credentials": lambda: signed_in.credentials("nobody")[0],
+        "list groups": lambda: signed_in.lists_group(topic),
         "describe group": lambda: signed_in.describe_group(topic),
         "commit": lambda: signed_in.commit(topic, topic, 0),
         "delete an offset": lambda: signed_in.delete_offset(topic, topic, partition=1),
@@ -224,7 +231,7 @@ def acls(broker, topic, user, signed_in):
     cases |= {f"allow {name}": [Acl("Allow", name, "Topic", topic, "Prefixed")] for name in operations}
     cases |= {f"deny {name}": [allow_all, Acl("Deny", name, "Topic", topic, "Prefixed")] for name in operations}
     cases |= {f"cluster {name}": [Acl("Allow", name, "Cluster", "kafka-cluster")]
-              for name in "All Create Alter Describe DescribeConfigs AlterConfigs IdempotentWrite ClusterAction".split()}
+              for name in "All Create Delete Alter Describe DescribeConfigs AlterConfigs IdempotentWrite ClusterAction".split()}
     cases |= {f"group {name}": [allow_all, Acl("Allow", name, "Group", topic, "Prefixed")] for name in operations}
     cases["cluster Create and topic deny"] = [Acl("Allow", "Create", "Cluster", "kafka-cluster"), Acl("Deny", "Create", "Topic", "*")]
     cases["cluster deny All"] = [allow_all, Acl("Deny", "All", "Cluster", "kafka-cluster")]

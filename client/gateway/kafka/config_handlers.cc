@@ -250,7 +250,8 @@ Task<ItemResponse> AlterOneResource(Context& context, const Request& request, co
   } else if (!malformed.ok()) {
     SetItemError(response, wire::ErrorCode::kInvalidRequest, malformed.message());
   } else {
-    const client::Error error = co_await EditTopicConfigs(context, resource.resource_name, edits, request.validate_only);
+    client::Error error = co_await EditTopicConfigs(context, resource.resource_name, edits, request.validate_only);
+    error = ProtectOffsetsTopic(resource.resource_name, error);
     SetItemError(response, ToKafkaError(error, ErrorScope::kConfigs), error.message());
   }
   co_return std::move(response);

@@ -17,9 +17,26 @@ namespace {
 
 using CredentialsByUser = std::map<std::string, std::vector<wire::ScramCredentialInfo>>;
 
+// ListUsers leaves out the users that its caller may not describe, and they would look as if they had no credentials.
+Task<client::Error> AuthorizeListingUsers(Context& context) {
+  v1::CheckAccessRequest call;
+  v1::Grant& all_users = *call.add_batch();
+  all_users.set_action(v1::ACTION_DESCRIBE);
+  all_users.set_kind(v1::RESOURCE_KIND_USER);
+  all_users.set_prefix(true);
+  v1::CheckAccessResponse result;
+  const client::Error error = co_await context.Call(call, result);
+  if (!error.ok() || (result.batch_allowed_size() == 1 && result.batch_allowed(0))) co_return error;
+  co_return client::Error(client::ErrorCode::kPermissionDenied, "PERMISSION_DENIED", client::Retry::kNever,
+                          "reading the SCRAM credentials needs the ACL Describe on the cluster, or the grant describe on user:*");
+}
+
 Task<client::Result<CredentialsByUser>> ListCredentials(Context& context) {
   // What nodes before feature level 9 derive from a password.
   constexpr wire::ScramCredentialInfo kOnlySha256{.mechanism = v1::SCRAM_MECHANISM_SHA_256, .iterations = 8'192};
+  client::Error denial = co_await context.cluster().RequireLevel9("authorized operations", context.caller().stop);
+  if (denial.ok()) denial = co_await AuthorizeListingUsers(context);
+  if (!denial.ok() && denial.reason() != kUnsupportedReason) co_return denial;
   v1::ListUsersRequest call;
   v1::ListUsersResponse listed;
   const client::Error error = co_await CallForAllPages(context, call, listed);

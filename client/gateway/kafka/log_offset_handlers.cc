@@ -9,6 +9,7 @@
 #include "client/gateway/kafka/errors.h"
 #include "client/gateway/kafka/leader_epochs.h"
 #include "client/gateway/kafka/offset_lookup.h"
+#include "client/gateway/kafka/offsets_topic.h"
 #include "client/gateway/kafka/topic_creation.h"
 #include "client/gateway/kafka/wire/fetch_records.h"
 #include "flotilla/v1/admin.pb.h"
@@ -46,6 +47,7 @@ Task<wire::ErrorCode> CheckCleanupPolicy(Context& context, const v1::TrimPartiti
   const std::vector<v1::TopicRef> topics(1, trim.partition().topic());
   Caller gateway = Caller::Gateway(context.caller().stop);
   const client::Result<std::vector<TopicPointer>> found = co_await context.metadata().Describe(gateway, topics);
+  if (IsEmptyOffsetsTopic(topics.front().name(), found.error())) co_return wire::ErrorCode::kPolicyViolation;  // it is compacted
   if (found.error().reason() == client::reasons::kTopicNotFound) co_return wire::ErrorCode::kNone;  // the trim reports it, or a denial
   if (!found.ok()) co_return ToKafkaError(found.error(), ErrorScope::kFetch);
   if (found->empty() || !HasSetting(*found->front(), "cleanup", "compact")) co_return wire::ErrorCode::kNone;

@@ -16,4 +16,11 @@ inline bool IsEmptyOffsetsTopic(std::string_view topic, const client::Error& err
   return topic == kOffsetsTopic && error.reason() == client::reasons::kTopicNotFound;
 }
 
+// The result of a request that changes `topic`.
+inline client::Error ProtectOffsetsTopic(std::string_view topic, client::Error error) {
+  if (!IsEmptyOffsetsTopic(topic, error)) return error;
+  return client::Error(client::ErrorCode::kInvalidArgument, client::reasons::kInvalidArgument, client::Retry::kNever,
+                       "__consumer_offsets is an internal topic, which cannot be changed or deleted");
+}
+
 }  // namespace flotilla::gateway::kafka

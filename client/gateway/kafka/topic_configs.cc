@@ -386,13 +386,31 @@ client::Result<SettingsChange> TranslateConfigEdits(const SettingValues& current
   return change;
 }
 
-void OmitLevel9Defaults(SettingsChange& change) {
+std::string_view OmitLevel9Defaults(SettingsChange& change) {
+  std::string_view remaining;
   for (const TopicConfig& config : kTopicConfigs) {
     if (config.setting.empty() || !config.default_value.has_value()) continue;
     std::erase(change.unset, config.setting);
     const auto set = change.set.find(std::string(config.setting));
-    if (set != change.set.end() && FromSettingValue(config, set->second) == config.default_value) change.set.erase(set);
+    if (set == change.set.end()) continue;
+    if (FromSettingValue(config, set->second) == config.default_value) change.set.erase(set);
+    else remaining = config.name;
   }
+  return remaining;
+}
+
+client::Error CheckCompactionLags(const SettingValues& current, const SettingsChange& change) {
+  const std::string min_name = "compaction_lag_ms_min";
+  const std::string max_name = "compaction_lag_ms_max";
+  if (!change.set.contains(min_name) && !change.set.contains(max_name)) return {};
+  SettingValues changed = change.set;
+  changed.insert(current.begin(), current.end());
+  for (const std::string& name : change.unset) changed.erase(name);
+  const int64_t min_ms = ParseConfigNumber<int64_t>(changed[min_name]).value_or(0);
+  const int64_t max_ms = ParseConfigNumber<int64_t>(changed[max_name]).value_or(-1);
+  if (max_ms < 0 || min_ms <= max_ms) return {};
+  return InvalidConfigError("min.compaction.lag.ms (" + std::to_string(min_ms) + ") is above max.compaction.lag.ms (" +
+                            std::to_string(max_ms) + ")");
 }
 
 std::vector<ConfigEdit> DeleteAllConfigs() {

@@ -61,7 +61,11 @@ struct DescribedConfig {
 client::Result<SettingsChange> TranslateConfigEdits(const SettingValues& current, const std::vector<ConfigEdit>& edits);
 
 // For a cluster below feature level 9: leaves out the settings of that level, unless the change gives one another value than its default.
-void OmitLevel9Defaults(SettingsChange& change);
+// Returns the name of such a config; empty: there is none.
+std::string_view OmitLevel9Defaults(SettingsChange& change);
+
+// INVALID_ARGUMENT: the change puts the minimum compaction lag above the maximum.
+client::Error CheckCompactionLags(const SettingValues& current, const SettingsChange& change);
 
 // The edits that delete every Kafka config. AlterConfigs begins with them.
 std::vector<ConfigEdit> DeleteAllConfigs();

@@ -7,6 +7,7 @@
 #include "client/cpp/client.h"
 #include "client/gateway/kafka/admin_handlers.h"
 #include "client/gateway/kafka/ids.h"
+#include "client/gateway/kafka/offsets_topic.h"
 #include "client/gateway/kafka/topic_creation.h"
 #include "client/gateway/kafka/topic_settings.h"
 #include "client/gateway/kafka/wire/topic_messages.h"
@@ -146,7 +147,14 @@ Task<wire::DeleteTopicsResponseTopic> DeleteOneTopic(Context& context, const wir
   call.set_now(context.settings().delete_topics_immediately);
   call.set_request_id(client::NewRequestId());
   v1::DeleteTopicResponse result;
-  const client::Error error = co_await context.Call(call, result);
+  client::Error error = co_await context.Call(call, result);
+  if (!by_id && error.code() == client::ErrorCode::kPermissionDenied) {
+    // A client that may describe the topic learns first that it does not exist.
+    const std::vector<v1::TopicRef> topics(1, call.topic());
+    const client::Result<std::vector<TopicPointer>> found = co_await context.metadata().Describe(context.caller(), topics);
+    if (found.error().reason() == client::reasons::kTopicNotFound) error = found.error();
+  }
+  error = ProtectOffsetsTopic(call.topic().name(), error);
   const bool unknown_id = by_id && error.reason() == client::reasons::kTopicNotFound;
   SetItemError(response, unknown_id ? wire::ErrorCode::kUnknownTopicId : ToKafkaError(error, ErrorScope::kAdmin), error.message());
   if (!error.ok()) co_return std::move(response);
@@ -189,7 +197,8 @@ Task<wire::CreatePartitionsResponseResult> GrowOneTopic(Context& context, const 
   call.set_validate_only(request.validate_only);
   call.set_request_id(client::NewRequestId());
   v1::AddPartitionsResponse result;
-  const client::Error error = co_await context.Call(call, result);
+  client::Error error = co_await context.Call(call, result);
+  error = ProtectOffsetsTopic(item.name, error);
   SetItemError(response, ToKafkaError(error, ErrorScope::kAdmin), error.message());
   if (error.ok() && !request.validate_only) context.metadata().Invalidate(item.name, result.metadata_version());
   co_return std::move(response);

@@ -69,9 +69,14 @@ Task<client::Result<SettingsChange>> TranslateForCluster(Context& context, const
   client::Result<SettingsChange> change = TranslateConfigEdits(current, edits);
   if (change.error().reason() == kUnknownConfigReason) context.LogUnsupported(change.error().message());
   if (!change.ok() || edits.empty()) co_return change;
-  const client::Error level = co_await context.cluster().RequireLevel9("a topic setting", context.caller().stop);
-  if (level.reason() == kUnsupportedReason) OmitLevel9Defaults(*change);
-  co_return change;
+  if (const client::Error conflict = CheckCompactionLags(current, *change); !conflict.ok()) co_return conflict;
+  SettingsChange at_lower_level = *change;
+  const std::string new_config(OmitLevel9Defaults(at_lower_level));
+  const client::Error level = co_await context.cluster().RequireLevel9(new_config, context.caller().stop);
+  if (level.reason() != kUnsupportedReason) co_return change;
+  // An older node would report an unknown setting, and suggest another.
+  if (!new_config.empty()) co_return level;
+  co_return at_lower_level;
 }
 
 }  // namespace flotilla::gateway::kafka

@@ -43,7 +43,8 @@ bool RetriesRefusal(Context& context) {
 Task<bool> StaysConnected(Context& context) {
   ConnectionState& connection = context.connection();
   const bool open = co_await Sleep(context.loop(), kDelayedRequestHold, connection.closing);
-  co_return open&& connection.awaits_request;
+  if (!open) co_return false;
+  co_return connection.awaits_request;
 }
 
 }  // namespace

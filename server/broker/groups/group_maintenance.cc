@@ -75,7 +75,7 @@ void GroupMaintenance::ForgetTopics(Coordinator& coordinator) {
     groups::GroupTable& table = coordinator.groups();
     for (const auto& [name, topic] : MissingTopicsOf(table, member_.image())) {
       table.Find(name)->ForgetTopic(topic);
-      if (member_.image().feature_level() >= feature::kPurgedGroupTopics.level) table.Find(name)->NotePurged(topic);
+      if (member_.image().feature_level() >= feature::kPurgedTopics.level) table.Find(name)->NotePurged(topic);
     }
     coordinator.WriteSoon();
   });

@@ -9,6 +9,7 @@
 #include <variant>
 
 #include "server/broker/groups/subscriptions.h"
+#include "server/feature_levels.h"
 
 namespace flotilla::broker {
 namespace {
@@ -33,6 +34,10 @@ std::vector<queues::Source> SourcesOfTopics(const metadata::Image& image, const 
     }
   }
   return sources;
+}
+
+bool IsNewSource(const queues::Queue& queue, const queues::Source& source) {
+  return !queue.FindSource(source.key) && !queue.IsPurged(source.key.topic);
 }
 
 Status CheckSubscriptionSize(size_t value, size_t limit, const std::string& what) {
@@ -115,7 +120,7 @@ Status TopicFollower::Subscribe(const Resolved& resolved, queues::Queue& queue) 
   texts.insert(queue.subscription().begin(), queue.subscription().end());
   FLOTILLA_RETURN_IF_ERROR(CheckSubscriptionSize(texts.size(), queues::limits::kSubscriptionMax, "topic names and prefixes"));
   std::vector<queues::Source> added = resolved.sources;
-  std::erase_if(added, [&queue](const queues::Source& source) { return queue.FindSource(source.key).has_value(); });
+  std::erase_if(added, [&queue](const queues::Source& source) { return !IsNewSource(queue, source); });
   FLOTILLA_RETURN_IF_ERROR(CheckSubscriptionSize(queue.sources().size() + added.size(), queues::limits::kSourcesMax, "partitions"));
   for (const queues::Source& source : added) FLOTILLA_RETURN_IF_ERROR(queue.AddSource(source).status());
   for (const std::string& text : resolved.texts) FLOTILLA_RETURN_IF_ERROR(queue.Subscribe(text));
@@ -128,7 +133,7 @@ void TopicFollower::Follow(Coordinator& coordinator, queues::Queue& queue) {
   const metadata::Image& image = member_.image();
   const std::vector<std::string> texts(queue.subscription().begin(), queue.subscription().end());
   for (const queues::Source& source : SourcesOfTopics(image, MatchQueueTopics(image, texts, queue.dead_letter_topic()).ids)) {
-    if (queue.FindSource(source.key)) continue;
+    if (!IsNewSource(queue, source)) continue;
     const Status added = queue.AddSource(source).status();
     if (added.ok()) continue;
     LOG(WARNING) << "event=queue_partitions_not_added queue=" << queue.name() << " reason=\"" << added << '"';
@@ -162,7 +167,9 @@ void TopicFollower::RemovePurged(GroupId group, const std::string& name, const s
       if (source.key.log_topic() == topic) purged.push_back(id);
     }
     for (const queues::SourceId id : purged) queue->RemoveSource(id);
-    if (queue->counters().contains(topic)) queue->RemoveTopic(topic);
+    if (!queue->counters().contains(topic)) continue;
+    queue->RemoveTopic(topic);
+    if (member_.image().feature_level() >= feature::kPurgedTopics.level) queue->NotePurged(topic);
   }
   coordinator.WriteSoon();
 }

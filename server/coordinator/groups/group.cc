@@ -7,6 +7,7 @@
 #include "server/coordinator/groups/consumer_group.h"
 #include "server/coordinator/groups/group_errors.h"
 #include "server/coordinator/groups/limits.h"
+#include "server/coordinator/runtime/purged_topics.h"
 #include "server/feature_levels.h"
 
 namespace flotilla::groups {
@@ -39,7 +40,8 @@ std::set<std::string> Group::Subscriptions() const {
 
 Status Group::Follow(TopicShapes shapes, Now now) {
   FLOTILLA_RETURN_IF_ERROR(CheckNotClassic());
-  std::erase_if(shapes, [this](const auto& entry) { return std::ranges::count(row_.purged_topic_ids(), entry.second.id.bytes()) != 0; });
+  std::erase_if(shapes,
+                [this](const auto& entry) { return coordinator::HasPurgedTopic(row_.purged_topic_ids(), entry.second.id.bytes()); });
   if (shapes == shapes_) return {};
   size_t fresh = 0;
   for (const auto& [name, shape] : shapes) {
@@ -84,8 +86,7 @@ void Group::ForgetTopic(const Uuid& topic) {
 }
 
 void Group::NotePurged(const Uuid& topic) {
-  if (row_.purged_topic_ids_size() == limits::kPurgedTopicsMax) row_.mutable_purged_topic_ids()->DeleteSubrange(0, 1);
-  row_.add_purged_topic_ids(std::string(topic.bytes()));
+  coordinator::AddPurgedTopic(topic.bytes(), row_.mutable_purged_topic_ids());
   row_changed_ = true;
 }
 

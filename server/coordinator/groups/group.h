@@ -251,7 +251,7 @@ class Group {
   void NoteReadSince(const PartitionId& id, int64_t since_ms);
   // Drops the committed offsets of a deleted topic.
   void ForgetTopic(const Uuid& topic);
-  // Makes Follow ignore the topic. The next coordinator's metadata may still have it, and would start it at offset 0 again.
+  // Makes Follow ignore the topic (purged_topics.h).
   void NotePurged(const Uuid& topic);
   // Deletes the committed and pending offsets of these partitions. No member may subscribe to the topic.
   void DeleteOffsets(std::string_view topic, const std::vector<PartitionId>& ids, Now now);

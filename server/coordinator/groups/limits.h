@@ -38,8 +38,6 @@ inline constexpr size_t kGroupOffsetMetadataBytesMax = size_t{512} << 10;
 inline constexpr size_t kPendingOffsetsBytesMax = size_t{1} << 20;
 // Further departed members are not written. After a failover, a delayed call of such a member costs one session timeout.
 inline constexpr size_t kDepartedWrittenMax = 5000;
-// The purged topics that a group remembers. Metadata is stale for seconds, so only the latest matter.
-inline constexpr int kPurgedTopicsMax = 32;
 // Includes the row of the partition's topic, and excludes the offset metadata.
 inline constexpr size_t kPartitionRowBytesMax = 206;
 // Excludes what counts against kMemberDataBytesMax.

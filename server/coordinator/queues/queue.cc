@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "server/coordinator/queues/settings.h"
+#include "server/coordinator/runtime/purged_topics.h"
 #include "server/errors/refusal.h"
 
 namespace flotilla::queues {
@@ -203,6 +204,14 @@ void Queue::RemoveTopic(const Uuid& topic) {
   unwritten_.counters.erase(topic);
   unwritten_.removed_topics.insert(topic);
 }
+
+void Queue::NotePurged(const Uuid& topic) {
+  MarkChanged();
+  unwritten_.row = true;
+  coordinator::AddPurgedTopic(topic.bytes(), row_.mutable_purged_topic_ids());
+}
+
+bool Queue::IsPurged(const Uuid& topic) const { return coordinator::HasPurgedTopic(row_.purged_topic_ids(), topic.bytes()); }
 
 // --- Reading
 

@@ -127,6 +127,9 @@ class Queue {
   Result<SourceId> AddSource(const Source& source);
   // Forgets the topic's sources, jobs and counters, with its redriven jobs.
   void RemoveTopic(const Uuid& topic);
+  // See purged_topics.h.
+  void NotePurged(const Uuid& topic);
+  bool IsPurged(const Uuid& topic) const;
   // For a partition that no longer exists. Its jobs count as lost.
   void RemoveSource(SourceId source);
 

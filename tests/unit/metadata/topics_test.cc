@@ -286,6 +286,7 @@ TEST_F(TopicsTest, BadSettingsAreRefusedWithValueAndRange) {
   EXPECT_THAT(refusal("topic.timestamp_ahead_ms_max", "007"), HasSubstr("cannot be \"007\""));
   EXPECT_THAT(refusal("default_replication_factor", "2"), HasSubstr("1|3|5"));
   EXPECT_THAT(refusal("timestamp_ahead_ms_max", "5"), HasSubstr("did you mean \"topic.timestamp_ahead_ms_max\"?"));
+  EXPECT_THAT(refusal("topic.min.compaction.lag.ms", "5"), HasSubstr("did you mean \"topic.compaction_lag_ms_min\"?"));
   EXPECT_EQ(ReasonOf(Change({})), "INVALID_ARGUMENT");
   EXPECT_EQ(ReasonOf(Change({.set = {{"topic.timestamp_type", "create"}}, .reset = {"topic.timestamp_type"}})), "INVALID_ARGUMENT");
 }

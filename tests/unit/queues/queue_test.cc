@@ -362,6 +362,15 @@ TEST_F(QueueTest, ARemovedTopicIsForgottenWithoutANotice) {
   EXPECT_THAT(queue().counters(), IsEmpty());
 }
 
+TEST_F(QueueTest, APurgedTopicIsRememberedAfterAFailover) {
+  Write();
+  EXPECT_FALSE(queue().IsPurged(mails_));
+  queue().RemoveTopic(mails_);
+  queue().NotePurged(mails_);
+  FailOver();
+  EXPECT_TRUE(queue().IsPurged(mails_));
+}
+
 // The events are Expiry, Failover, Settle and Trim.
 TEST_F(QueueTest, ExpiryTrimSettleAndFailoverInAnyOrderEndAJobOnce) {
   for (const auto kind :

@@ -60,6 +60,16 @@ TEST_F(KafkaAclsTest, CreateOnTheClusterOverridesAnAclButNotOneOfFlotillasDenial
   EXPECT_FALSE(Judge(image(), "ann", create).allowed);
 }
 
+TEST_F(KafkaAclsTest, DenyingDescribeDeniesEverythingThatNeedsACoordinator) {
+  for (const Kind kind : {Kind::kGroup, Kind::kTransactionalId, Kind::kTopic}) {
+    const Need need{.action = kind == Kind::kGroup ? Action::kRead : Action::kWrite, .kind = kind, .name = "billing"};
+    AddAcl("ann", Action::kAdmin, kind, "billing");
+    EXPECT_TRUE(Judge(image(), "ann", need).allowed);
+    AddAcl("ann", Action::kDescribe, kind, "billing", true);
+    EXPECT_EQ(Judge(image(), "ann", need).allowed, kind == Kind::kTopic);
+  }
+}
+
 TEST_F(KafkaAclsTest, AnAclAndAGrantOfTheSameWordsAreRevokedSeparately) {
   AddAcl("ann", Action::kRead, Kind::kTopic, "orders");
   EXPECT_EQ(Revoke("ann", Action::kRead, Kind::kTopic, "orders"), "GRANT_NOT_FOUND");
