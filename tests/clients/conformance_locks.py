@@ -39,7 +39,8 @@ class LocksTest(OnNodes):
         wait_until("a TTL has passed", lambda: self.state().waiters[0].age_ms > SESSION_S * 1200)
         self.assertEqual(second.lines, [])
         self.assertEqual(first.finish(), [str(token)])
-        self.assertGreater(self.state().holders[0].token, token)
+        # Between two long polls of the waiter nobody holds the lock.
+        self.assertNotIn(token, [holder.token for holder in self.state().holders])
         self.assertGreater(int(second.hear()), token)
 
     @in_each_language(but=["cpp"])

@@ -1,6 +1,7 @@
 """What the scenes share: one healthy cluster per class, a topic of its own per test, evidence when a test failed."""
 import os
 import re
+import traceback
 import unittest
 
 from calls import reason_name, text_of
@@ -56,19 +57,20 @@ class ClusterTest(unittest.TestCase):
 class _Result(unittest.TextTestResult):
     def addFailure(self, test, err):
         super().addFailure(test, err)
-        self._keep(test)
+        self._report(test, err)
 
     def addError(self, test, err):
         super().addError(test, err)
-        self._keep(test)
+        self._report(test, err)
 
     def addSubTest(self, test, subtest, err):
         super().addSubTest(test, subtest, err)
         if err is not None:
-            self._keep(test)
+            self._report(test, err)
 
-    @staticmethod
-    def _keep(test):
+    def _report(self, test, err):
+        """At once: a run that times out never prints its summary."""
+        traceback.print_exception(*err, file=self.stream)
         cluster = getattr(test, "cluster", None)
         if cluster is not None and cluster.directory.exists():
             cluster.keep_evidence(test.id())

@@ -1,10 +1,13 @@
 #include "tests/sim/broker/access_clients.h"
 
+#include <algorithm>
+#include <functional>
 #include <utility>
 
 #include "flotilla/v1/admin.pb.h"
 #include "flotilla/v1/security.pb.h"
 #include "server/errors/refusal.h"
+#include "server/metadata/limits.h"
 
 namespace flotilla::sim::broker {
 namespace {
@@ -28,6 +31,7 @@ void AccessClients::Stop() {
 }
 
 void AccessClients::Administer() {
+  step_began_ms_ = std::min(step_began_ms_, world_.EarliestWallMillis());
   if (std::exchange(asking_, true)) return;
   if (step_ == kMakeUser || step_ == kMakeGuest) {
     v1::CreateUserRequest request;
@@ -55,15 +59,23 @@ template <typename Request>
 void AccessClients::Ask(const std::string& method, Request request) {
   request.set_request_id("gate-" + std::to_string(step_));
   world_.connections().Call(place_, AnyMachine(), "/flotilla.v1.SecurityService/" + method, request.SerializeAsString(), 4 * kSecond,
-                            [this, method](const CallOutcome& outcome) {
-                              asking_ = false;
-                              if (outcome.error && outcome.error->retry() == v1::RETRY_NEVER) {
-                                world_.verdict().Violated("a change of permissions is done once", method, ": ", outcome.ToString());
-                              }
-                              if (!outcome.ok() || step_++ != kEnable) return;
-                              world_.tally().Add("permissions in force");
-                              for (const auto& machine : world_.machines()) closed_from_.emplace(machine->place(), machine->life() + 1);
-                            });
+                            std::bind_front(&AccessClients::OnOutcome, this, method));
+}
+
+void AccessClients::OnOutcome(const std::string& method, const CallOutcome& outcome) {
+  asking_ = false;
+  // The controller expires request ids by its wall clock, so a retry after a long jump is a new request.
+  const bool id_expired = world_.LatestWallMillis() - step_began_ms_ > limits::kRememberedRequestMillis;
+  const bool refused = outcome.error && outcome.error->retry() == v1::RETRY_NEVER;
+  const bool done_before =
+      refused && id_expired &&
+      (outcome.error->reason() == v1::ERROR_REASON_GRANT_NOT_FOUND || outcome.error->reason() == v1::ERROR_REASON_USER_EXISTS);
+  if (refused && !done_before) world_.verdict().Violated("a change of permissions is done once", method, ": ", outcome.ToString());
+  if (!outcome.ok() && !done_before) return;
+  step_began_ms_ = world_.EarliestWallMillis();
+  if (step_++ != kEnable) return;
+  world_.tally().Add("permissions in force");
+  for (const auto& machine : world_.machines()) closed_from_.emplace(machine->place(), machine->life() + 1);
 }
 
 void AccessClients::CallUnauthenticated(Machine& machine) {

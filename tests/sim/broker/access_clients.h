@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <limits>
 #include <map>
 #include <string>
 
@@ -21,11 +22,13 @@ class AccessClients final : public Client {
   void Administer();
   template <typename Request>
   void Ask(const std::string& method, Request request);
+  void OnOutcome(const std::string& method, const CallOutcome& outcome);
   void CallUnauthenticated(Machine& machine);
   void CallUnauthorized(Machine& machine);
 
   Recurring recurring_;
-  uint64_t step_ = 0;  // changes that were acknowledged
+  uint64_t step_ = 0;                                            // changes that were acknowledged
+  int64_t step_began_ms_ = std::numeric_limits<int64_t>::max();  // by the clock that is furthest behind
   bool asking_ = false;
   // The incarnation from which a machine must reject unauthenticated callers. Earlier ones may not have seen the change.
   std::map<NodeId, uint64_t> closed_from_;

@@ -21,18 +21,6 @@ constexpr uint64_t kPoisonJobs = 29;
 // The clocks of machines run up to 1.3 times too fast.
 Time SureLease(Time lease) { return lease * 10 / 13; }
 
-int64_t LatestWallMillis(World& world) {
-  int64_t latest = 0;
-  for (const auto& machine : world.machines()) latest = std::max(latest, machine->clock().HighestWallMillis());
-  return latest;
-}
-
-int64_t EarliestWallMillis(World& world) {
-  int64_t earliest = std::numeric_limits<int64_t>::max();
-  for (const auto& machine : world.machines()) earliest = std::min(earliest, machine->clock().WallMillis());
-  return earliest;
-}
-
 }  // namespace
 
 // --- JobProducer
@@ -130,7 +118,7 @@ void QueueWorker::OnJobs(const v1::TakeResponse& response, Time asked, Time leas
                                          .asked = asked,
                                          .received = world_.now(),
                                          .held_until = asked + SureLease(lease),
-                                         .wall_ms = LatestWallMillis(world_)};
+                                         .wall_ms = world_.LatestWallMillis()};
     if (!jobs_.Delivered(id, delivery)) return;
     if (job.topic() != kJobTopic || job.key() != jobs_.InputOf(id.record).key || (job.suspect() && response.jobs_size() > 1)) {
       world_.verdict().Violated("a job is its record, and a suspect is alone", job.ShortDebugString());
@@ -182,7 +170,7 @@ void QueueWorker::ChooseOutcome(Held& job) {
   outcome.set_kind(random_.OneIn(4) ? v1::OUTCOME_KIND_RELEASE : v1::OUTCOME_KIND_RETRY);
   if (random_.OneIn(2)) outcome.set_delay_ms(static_cast<int64_t>(random_.Below(1000)));
   // A clock that jumps back gives the delay an earlier start.
-  if (world_.swarm().faults.clock_jump == 0) job.retry_not_before_ms = EarliestWallMillis(world_) + outcome.delay_ms();
+  if (world_.swarm().faults.clock_jump == 0) job.retry_not_before_ms = world_.EarliestWallMillis() + outcome.delay_ms();
   jobs_.GivesBack(job.id, world_.now());
 }
 

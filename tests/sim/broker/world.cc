@@ -2,6 +2,9 @@
 
 #include <glog/logging.h>
 
+#include <algorithm>
+#include <limits>
+
 #include "server/metadata/image_codec.h"
 
 namespace flotilla::sim::broker {
@@ -89,6 +92,18 @@ Machine& World::OneInService() {
   }
   LOG(FATAL) << "no machine serves";
   return *machines_.front();
+}
+
+int64_t World::LatestWallMillis() const {
+  int64_t latest = 0;
+  for (const auto& machine : machines_) latest = std::max(latest, machine->clock().HighestWallMillis());
+  return latest;
+}
+
+int64_t World::EarliestWallMillis() const {
+  int64_t earliest = std::numeric_limits<int64_t>::max();
+  for (const auto& machine : machines_) earliest = std::min(earliest, machine->clock().WallMillis());
+  return earliest;
 }
 
 void World::CheckImage(Machine& machine) {

@@ -59,6 +59,9 @@ class World final : private MachineOwner, private PeerDirectory {
   bool IsGhost(NodeId node) const { return ghosts.contains(node); }
   // Some machine that serves and is not removed; once all is healed there is one.
   Machine& OneInService();
+  // The highest time that any machine's wall clock has shown, and the lowest that one shows now.
+  int64_t LatestWallMillis() const;
+  int64_t EarliestWallMillis() const;
 
  private:
   void OnSubmit(Machine& machine, const storage::WriteTask& task) override {
