@@ -43,6 +43,8 @@ files() {
   echo "755 $build/server/flotillad /usr/bin/flotillad"
   echo "755 $build/client/cli/flotilla /usr/bin/flotilla"
   echo "755 $build/client/gateway/flotilla-gateway /usr/bin/flotilla-gateway"
+  echo "644 $ROOT/deploy/systemd/flotilla-backup@.service $UNITS/flotilla-backup@.service"
+  echo "644 $ROOT/deploy/systemd/flotilla-backup@.timer $UNITS/flotilla-backup@.timer"
   echo "644 $ROOT/deploy/systemd/flotilla-gateway.service $UNITS/flotilla-gateway.service"
   echo "644 $ROOT/deploy/systemd/flotilla-mirror@.service $UNITS/flotilla-mirror@.service"
   echo "644 $ROOT/deploy/systemd/flotilla.service $UNITS/flotilla.service"
@@ -87,7 +89,7 @@ if [ -z "$stage" ]; then
 fi
 
 if [ -n "$uninstall" ]; then
-  [ -n "$stage" ] || systemctl stop 'flotilla-mirror@*.service' 2>/dev/null || true
+  [ -n "$stage" ] || systemctl stop 'flotilla-backup@*' 'flotilla-mirror@*.service' 2>/dev/null || true
   [ -n "$stage" ] || systemctl disable --now flotilla-gateway.service 2>/dev/null || true
   [ -n "$stage" ] || systemctl disable --now flotilla.service 2>/dev/null || true
   while read -r _ _ to; do rm -f "$stage$to"; done < <(files)

@@ -3,14 +3,17 @@
 
 #include <memory>
 #include <optional>
+#include <system_error>
 
 #include "client/cli/backup_place.h"
 #include "client/cli/backup_text.h"
 #include "client/cli/commands.h"
 #include "client/cli/copy_options.h"
 #include "client/cli/exit_codes.h"
+#include "client/cli/files.h"
 #include "client/copy/backup/create.h"
 #include "client/copy/backup/errors.h"
+#include "client/copy/backup/restore_offsets.h"
 #include "client/copy/clusters.h"
 #include "client/copy/flotilla_calls.h"
 #include "client/text/text.h"
@@ -24,7 +27,9 @@ constexpr Duration kBackupProgressInterval = std::chrono::milliseconds(200);
 struct BackupArguments {
   BackupPlace place;
   std::vector<std::string> topics;
+  std::vector<std::string> groups;
   std::string backup_id;
+  std::string metrics_file;
   std::string rate;
   std::string wait = "5m";
   std::string until;
@@ -35,6 +40,7 @@ struct BackupArguments {
   bool access = false;
   bool full = false;
   bool no_offsets = false;
+  bool only_offsets = false;
   bool dry_run = false;
 
   copy::BackupLimits limits() const {
@@ -118,7 +124,12 @@ int RunBackupCreate(Session& session, copy::ObjectStore& store, const BackupArgu
   if (!summary.ok()) return FailBackup(session, summary.error().Prefixed("no backup was created"));
   if (summary->topics.empty()) session.Say("warning: the backup has no topic; check the cluster and this user's grants");
   PrintCreatedBackup(session, *summary);
-  return kExitOk;
+  if (arguments.metrics_file.empty()) return kExitOk;
+  const int failure = ReplaceFile(arguments.metrics_file, BackupMetricsText(arguments.place.place, *summary), 0644);
+  if (failure == 0) return kExitOk;
+  return session.Fail(
+      copy::BackupError(client::ErrorCode::kFailedPrecondition, "WRITE_FAILED",
+                        "--metrics-file: cannot write " + arguments.metrics_file + ": " + std::generic_category().message(failure)));
 }
 
 int RunBackupList(Session& session, copy::ObjectStore& store, const BackupArguments& /*arguments*/) {
@@ -152,10 +163,28 @@ int RunBackupPrune(Session& session, copy::ObjectStore& store, const BackupArgum
     if (!plan.ok()) return FailBackup(session, plan.error());
   }
   PrintPrunePlan(session, *plan, arguments.dry_run);
+  for (const std::string& problem : plan->unusable) session.Say("warning: " + problem);
+  return plan->unusable.empty() ? kExitOk : kExitUnhealthy;
+}
+
+int RunOffsetRestore(Session& session, copy::ObjectStore& store, const BackupArguments& arguments) {
+  const auto confirm = [&session](const copy::RestoreReport& report) {
+    const bool confirmed =
+        session.Confirm("overwrites " + RestoredConsumersText(report) + " with those of backup " + report.backup_id, "restore");
+    return confirmed ? client::Error() : copy::BackupError(client::ErrorCode::kCancelled, "NOT_CONFIRMED", "not confirmed");
+  };
+  const copy::OffsetRestoreOptions options{
+      .backup = {.backup_id = arguments.backup_id, .topics = arguments.topics, .dry_run = arguments.dry_run},
+      .groups = arguments.groups,
+      .confirm = confirm};
+  const auto report = copy::RestoreOffsets(store, *copy::NewFlotillaSink(session.client()), options, BackupDisplay(session).observer());
+  if (!report.ok()) return report.error().reason() == "NOT_CONFIRMED" ? kExitUsage : FailBackup(session, report.error());
+  PrintRestoreReport(session, *report, arguments.dry_run);
   return kExitOk;
 }
 
 int RunBackupRestore(Session& session, copy::ObjectStore& store, const BackupArguments& arguments) {
+  if (arguments.only_offsets) return RunOffsetRestore(session, store, arguments);
   const Clock& clock = session.client().clock();
   const int64_t until_time_ms = arguments.until.empty() ? 0 : ParseTime(arguments.until, clock.WallMillis()).value_or(0);
   if (!arguments.until.empty() && until_time_ms <= 0) return session.FailUsage("--until must be after 1970-01-01");
@@ -170,11 +199,12 @@ int RunBackupRestore(Session& session, copy::ObjectStore& store, const BackupArg
                                      .offsets = !arguments.no_offsets,
                                      .access = arguments.access,
                                      .replication_factor = arguments.replicas.value_or(0),
-                                     .limits = arguments.limits()};
+                                     .limits = arguments.limits(),
+                                     .dry_run = arguments.dry_run};
   const client::Result<copy::RestoreReport> report =
       copy::RestoreBackup(store, *copy::NewFlotillaSink(session.client()), clock, options, BackupDisplay(session).observer());
   if (!report.ok()) return FailBackup(session, report.error());
-  PrintRestoreReport(session, *report);
+  PrintRestoreReport(session, *report, arguments.dry_run);
   return kExitOk;
 }
 
@@ -241,6 +271,19 @@ void AddBackupRestoreCommand(Command parent, Session& session) {
   command.AddOption("--as", arguments.new_name, "Restore one topic under this name; default: its name in the backup").ValueName("NAME");
   command.AddOption("-r,--replicas", arguments.replicas, "Replication factor: 1, 3 or 5; default: as in the backup");
   command.AddFlag("--no-offsets", arguments.no_offsets, "Do not restore the committed offsets of consumer groups, or queues");
+  command
+      .AddFlag("--only-offsets", arguments.only_offsets, "Restore no topic; overwrite committed offsets and queues in the existing topics")
+      .Excludes("--no-offsets")
+      .Excludes("--until")
+      .Excludes("--as")
+      .Excludes("--access")
+      .Excludes("--replicas");
+  command.AddOption("--groups", arguments.groups, "Only the groups and queues that match; default: all")
+      .ValueName("PATTERN")
+      .CommaSeparated()
+      .RepeatableWithOneArgument()
+      .Needs("--only-offsets");
+  command.AddFlag("--dry-run", arguments.dry_run, "Show what would be restored, and change nothing");
 }
 
 }  // namespace
@@ -268,6 +311,8 @@ void AddBackupCommands(Command app, Session& session) {
   BackupArguments& creating = BindBackupCommand(create, session, RunBackupCreate);
   AddBackupTransferOptions(create, creating);
   create.AddFlag("--full", creating.full, "Copy all records, and use no file of an earlier backup");
+  create.AddOption("--metrics-file", creating.metrics_file, "After a success, write its time to this file for Prometheus; default: none")
+      .ValueName("FILE");
 
   BindBackupCommand(parent.AddCommand("list", "List the backups, oldest first"), session, RunBackupList);
 
@@ -275,7 +320,8 @@ void AddBackupCommands(Command app, Session& session) {
   verify.AddOption("--backup", BindBackupCommand(verify, session, RunBackupVerify).backup_id, "Backup id; default: all backups")
       .ValueName("ID");
 
-  const Command prune = parent.AddCommand("prune", "Delete old backups, but no file that the others need, and never the newest backup");
+  const Command prune =
+      parent.AddCommand("prune", "Delete old backups, but no file that the others need, and never the last usable backup");
   BackupArguments& pruning = BindBackupCommand(prune, session, RunBackupPrune);
   const Command rule = prune.AddExclusiveOptions("Which backups");
   rule.AddOption("--keep", pruning.keep, "Keep this many of the newest backups; default: use --older-than").InRange(1, 1'000'000);

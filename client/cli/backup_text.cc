@@ -7,6 +7,7 @@
 #include "client/cli/table.h"
 #include "client/copy/holes.h"
 #include "client/text/text.h"
+#include "storage/service/metrics.h"
 
 namespace flotilla::cli {
 namespace {
@@ -73,7 +74,7 @@ std::string RetentionRestoreCommand(const Session& session, const copy::Restored
   return command;
 }
 
-BackupJson RestoreReportJson(const copy::RestoreReport& report) {
+BackupJson RestoreReportJson(const copy::RestoreReport& report, bool dry_run) {
   BackupJson topics = BackupJson::array();
   for (const copy::RestoredTopic& topic : report.topics) {
     topics.push_back({{"name", topic.name},
@@ -89,7 +90,9 @@ BackupJson RestoreReportJson(const copy::RestoreReport& report) {
           {"keys_restored", report.keys_restored},
           {"keys_kept", report.keys_kept},
           {"subjects_restored", report.subjects_restored},
-          {"subjects_kept", report.subjects_kept}};
+          {"subjects_kept", report.subjects_kept},
+          {"certificate_rules", report.certificate_rules},
+          {"dry_run", dry_run}};
 }
 
 }  // namespace
@@ -158,30 +161,54 @@ void PrintPrunePlan(Session& session, const copy::PrunePlan& plan, bool dry_run)
                                      {"deleted_backups", plan.backups},
                                      {"deleted_file_count", plan.files.size()},
                                      {"deleted_bytes", plan.size_bytes},
-                                     {"kept_backup_count", plan.kept_backups}});
+                                     {"kept_backup_count", plan.kept_backups},
+                                     {"unusable", plan.unusable}});
   }
   const char* verb = dry_run ? "would delete " : "deleted ";
   for (const std::string& id : plan.backups) session.out() << verb << "backup " << id << "\n";
   session.Say(verb + PrunePlanText(plan) + (dry_run ? ", and keep " : ", and kept ") + BackupCount(plan.kept_backups, "backup"));
 }
 
-void PrintRestoreReport(Session& session, const copy::RestoreReport& report) {
-  if (session.json()) return PrintBackupJson(session, RestoreReportJson(report));
+void PrintRestoreReport(Session& session, const copy::RestoreReport& report, bool dry_run) {
+  if (session.json()) return PrintBackupJson(session, RestoreReportJson(report, dry_run));
   std::ostream& out = session.out();
-  out << "restored backup " << report.backup_id << ": " << BackupCount(report.topics.size(), "topic") << ", the offsets of "
+  const char* restored = dry_run ? "would restore " : "restored ";
+  out << restored << "backup " << report.backup_id << ": " << BackupCount(report.topics.size(), "topic") << ", the offsets of "
       << BackupCount(report.groups.size(), "group") << ", " << BackupCount(static_cast<uint64_t>(report.keys_restored), "key") << "\n";
-  if (!report.queues.empty()) out << "restored queues: " << JoinText(report.queues, ", ") << "\n";
+  if (dry_run && !report.groups.empty()) out << restored << "groups: " << JoinText(report.groups, ", ") << "\n";
+  if (!report.queues.empty()) out << restored << "queues: " << JoinText(report.queues, ", ") << "\n";
   if (report.keys_kept > 0) out << "existing keys that were not overwritten: " << report.keys_kept << "\n";
-  if (!report.subjects_restored.empty()) out << "restored users and roles: " << JoinText(report.subjects_restored, ", ") << "\n";
+  if (!report.subjects_restored.empty()) {
+    out << restored << "users and roles" << (dry_run ? ", unless they exist: " : ": ") << JoinText(report.subjects_restored, ", ") << "\n";
+  }
   if (!report.subjects_kept.empty())
     out << "existing users and roles that were not overwritten: " << JoinText(report.subjects_kept, ", ") << "\n";
+  if (!report.certificate_rules.empty()) out << "added certificate rules: " << JoinText(report.certificate_rules, ", ") << "\n";
   PrintBackupHoles(session, report.backup_id, report.holes);
   for (const copy::RestoredTopic& topic : report.topics) {
     if (topic.already_restored) out << "topic " << topic.name << " was already restored\n";
+    else if (dry_run) out << restored << "topic " << topic.name << "\n";
     if (topic.suspended_config.empty()) continue;
-    out << "retention of topic " << topic.name << " is off, because it could delete restored records within a day; to turn it on:\n  "
-        << RetentionRestoreCommand(session, topic) << "\n";
+    out << "retention of topic " << topic.name << (dry_run ? " would be" : " is")
+        << " off, because it could delete restored records within a day; to turn it on:\n  " << RetentionRestoreCommand(session, topic)
+        << "\n";
   }
+}
+
+std::string RestoredConsumersText(const copy::RestoreReport& report) {
+  const std::string groups = report.groups.empty() ? "" : "the committed offsets of " + JoinText(report.groups, ", ");
+  if (report.queues.empty()) return groups;
+  return groups + (groups.empty() ? "" : ", and ") + "the jobs of the queues " + JoinText(report.queues, ", ");
+}
+
+std::string BackupMetricsText(const std::string& place, const copy::BackupSummary& summary) {
+  http::MetricWriter writer;
+  const http::Labels labels = {{"place", place}};
+  writer.Gauge("flotilla_backup_timestamp_seconds", "When the newest backup started.", labels,
+               static_cast<double>(summary.start_time_ms) / 1000);
+  writer.Gauge("flotilla_backup_size_bytes", "The size of the data files that it needs.", labels, static_cast<double>(summary.size_bytes));
+  writer.Gauge("flotilla_backup_holes", "Its holes.", labels, static_cast<double>(summary.holes.size()));
+  return writer.Text();
 }
 
 }  // namespace flotilla::cli

@@ -18,8 +18,10 @@
 #include "client/cli/mirror_text.h"
 #include "client/cli/session.h"
 #include "client/copy/clusters.h"
+#include "client/copy/mirror/compare.h"
 #include "client/copy/mirror/resolve.h"
 #include "client/copy/mirror/status.h"
+#include "client/copy/patterns.h"
 #include "client/text/text.h"
 #include "server/http/http_server.h"
 #include "storage/service/address.h"
@@ -54,6 +56,7 @@ struct MirrorLine {
   bool recopy = false;
   bool failback = false;
   std::string save;
+  bool dry_run = false;
   bool promotes = false;
 
   bool from_kafka() const { return from.starts_with(kMirrorKafkaScheme); }
@@ -197,8 +200,8 @@ int MirrorUntilEnd(Session& session, const MirrorLine& line, copy::Mirror& runni
     show(state);
   });
   session.EndProgress();
-  const bool incomplete =
-      error.reason() == "MIRROR_STOPPED" || error.reason() == "CONSUMER_GROUP_ACTIVE" || error.reason() == "QUEUE_ACTIVE";
+  const bool incomplete = error.reason() == "MIRROR_STOPPED" || error.reason() == "CONSUMER_GROUP_ACTIVE" ||
+                          error.reason() == "QUEUE_ACTIVE" || error.reason() == "TOPIC_DIVERGED";
   if (!error.ok() && !incomplete) return FailMirror(session, error);
   if (running.state().topics.empty() && !line.topics.empty()) {
     return session.Fail(client::Error(client::ErrorCode::kNotFound, client::reasons::kTopicNotFound, client::Retry::kNever,
@@ -253,17 +256,46 @@ int PromoteMirror(Session& session, const MirrorLine& line) {
   if (line.abort_transactions && line.from_kafka()) return session.FailUsage("--abort-transactions needs a Flotilla source");
   MirrorClusters clusters(session, /*timestamps=*/false);
   if (const client::Error error = clusters.Open(line); !error.ok()) return session.Fail(error);
+  mirror::v1::PromotionPreview preview;
+  const auto keep = [&preview](const std::string& consequence) { return preview.set_consequence(consequence), client::Error(); };
   const copy::PromoteOptions options{.topics = line.topics,
                                      .groups = line.groups,
                                      .transactions = MirrorTransactionWait(session, line),
-                                     .confirm = MirrorConfirmation(session, "promote"),
-                                     .observe = MirrorProgressBar(session)};
+                                     .confirm = line.dry_run ? copy::Confirmation(keep) : MirrorConfirmation(session, "promote"),
+                                     .observe = MirrorProgressBar(session),
+                                     .dry_run = line.dry_run};
   const auto promoted = line.from.empty() ? copy::PromoteWithoutSource(clusters.sink(), options, clusters.host())
                                           : copy::PromoteWithSource(clusters.link(), options);
   if (!promoted.ok()) return FailMirror(session, promoted.error());
   session.EndProgress();
-  PrintCopies(session, *promoted);
+  if (!line.dry_run) PrintCopies(session, *promoted);
+  else if (session.json()) session.PrintJson(preview);
+  else
+    session.out() << "nothing was changed; "
+                  << (preview.consequence().empty() ? "the topics are promoted already" : "the promotion " + preview.consequence()) << "\n";
   return kExitOk;
+}
+
+int VerifyMirror(Session& session, const MirrorLine& line) {
+  MirrorClusters clusters(session, /*timestamps=*/false);
+  if (const client::Error error = clusters.Open(line); !error.ok()) return session.Fail(error);
+  const auto show = [&session, start = SystemClock().Now()](int64_t done, int64_t total) {
+    session.ShowProgress(CopyProgressText({.offsets_done = done, .offsets_total = total, .elapsed = SystemClock().Now() - start}));
+  };
+  const auto result = copy::CompareSites(clusters.link(),
+                                         {.topics = line.topics, .groups = line.groups, .timeout = session.timeout(), .on_progress = show});
+  if (!result.ok()) return FailMirror(session, result.error());
+  session.EndProgress();
+  std::vector<std::string> names;
+  for (const mirror::v1::TopicComparison& topic : result->topics()) names.push_back(topic.topic());
+  if (const std::string pattern = copy::FirstPatternWithoutMatch(line.topics, names); !pattern.empty() || names.empty()) {
+    return session.Fail(
+        client::Error(client::ErrorCode::kNotFound, client::reasons::kTopicNotFound, client::Retry::kNever,
+                      (pattern.empty() ? "the destination has no copies of this source" : "no topic matches '" + pattern + "'") +
+                          "; check that --from and --to are not swapped"));
+  }
+  PrintComparisons(session, *result);
+  return std::ranges::all_of(result->topics(), [](const auto& topic) { return topic.differences().empty(); }) ? kExitOk : kExitUnhealthy;
 }
 
 client::Result<std::vector<std::string>> FailBackMirror(Session& session, const MirrorLine& line, MirrorClusters& clusters) {
@@ -376,6 +408,15 @@ void AddMirrorCommands(Command app, Session& session) {
     AddMirrorKafkaConfig(command, line);
   }
   {
+    auto [command, line] =
+        add("verify", "Compare the records and committed offsets at both clusters; exit code 9 if they differ", VerifyMirror);
+    command.AddOption("--from", line.from, "The source: a profile, HOST:PORT,..., or kafka://HOST:PORT").ValueName("CLUSTER").Required();
+    AddMirrorDestination(command, line);
+    AddMirrorPatterns(command, "--topics", line.topics, "Topics to compare; default: all copies");
+    AddMirrorPatterns(command, "--groups", line.groups, "Groups whose committed offsets are compared; default: all");
+    AddMirrorKafkaConfig(command, line);
+  }
+  {
     auto [command, line] = add("promote", "Make copies writable", PromoteMirror);
     line.promotes = true;
     AddMirrorDestination(command, line);
@@ -384,6 +425,7 @@ void AddMirrorCommands(Command app, Session& session) {
         .ValueName("CLUSTER");
     AddMirrorPatterns(command, "--groups", line.groups, "Groups and queues whose offsets and state are copied; default: all")
         .Needs("--from");
+    command.AddFlag("--dry-run", line.dry_run, "Check grants, groups and queues, show what would happen, and change nothing");
     AddMirrorTransactionOptions(command, line);
     AddMirrorKafkaConfig(command, line);
   }

@@ -61,7 +61,8 @@ void MirrorMetrics::Collect(http::MetricWriter& writer) {
   writer.Counter("flotilla_mirror_records_total", "Records that this process has copied.", {}, static_cast<double>(state_.copied.records));
   writer.Counter("flotilla_mirror_bytes_total", "Bytes that this process has copied, as stored.", {},
                  static_cast<double>(state_.copied.bytes));
-  writer.Gauge("flotilla_mirror_failing", "1 if the last round had an error.", {}, state_.error.ok() ? 0 : 1);
+  writer.Gauge("flotilla_mirror_failing", "1 if the last round had an error, or a promoted topic takes writes at the source too.", {},
+               state_.error.ok() && state_.diverging_topics.empty() ? 0 : 1);
   writer.Gauge("flotilla_mirror_offsets_timestamp_seconds",
                "When the committed offsets that were copied last had been read; before the first copy, when the process started.", {},
                MirrorSeconds(std::max(state_.offsets_time_ms, start_time_ms_)));

@@ -61,4 +61,17 @@ void PrintCopies(Session& session, const std::vector<copy::CopyStatus>& topics) 
   if (!notes.empty()) session.out() << "\n" << notes;
 }
 
+void PrintComparisons(Session& session, const mirror::v1::TopicComparisons& result) {
+  if (session.json()) return session.PrintJson(result);
+  Table table({"TOPIC", "RESULT", "COMPARED", "LAG"});
+  std::string notes;
+  for (const mirror::v1::TopicComparison& topic : result.topics()) {
+    table.Add({topic.topic(), topic.differences().empty() ? "equal" : "different", std::to_string(topic.compared_records()),
+               std::to_string(topic.lag_records())});
+    for (const std::string& difference : topic.differences()) notes += topic.topic() + ": " + difference + "\n";
+  }
+  table.Print(session.out());
+  if (!notes.empty()) session.out() << "\n" << notes;
+}
+
 }  // namespace flotilla::cli

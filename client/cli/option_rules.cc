@@ -42,6 +42,7 @@ constexpr std::array kRuleExceptions = {
     RuleException{"call", "--data", kNonEmptyBytes},
     RuleException{"cert revoke", "NAME", kNonEmptyBytes},
     RuleException{"group skip", "--save", kNonEmptyBytes},
+    RuleException{"backup create", "--metrics-file", kNonEmptyBytes},
     RuleException{"mirror resolve", "--save", kNonEmptyBytes},
     RuleException{"", "COMMAND", kAnyBytes},
     RuleException{"", "--format", kAnyBytes},

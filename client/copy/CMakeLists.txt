@@ -25,18 +25,18 @@ target_compile_options(flotilla_copy_formats PRIVATE -w -g0)
 flotilla_light(flotilla_copy_formats)
 
 # The engine, and the clusters that it reads and writes.
-set(engine_sources chunk.cc commit_markers.cc engine.cc holes.cc patterns.cc queue_state.cc
+set(engine_sources chunk.cc commit_markers.cc engine.cc holes.cc patterns.cc queue_state.cc record_digests.cc
     copy_requests.cc flotilla_calls.cc flotilla_queues.cc flotilla_reader.cc flotilla_sink.cc flotilla_source.cc flotilla_writer.cc
     node_calls.cc sink_changes.cc
     kafka_client.cc kafka_reader.cc kafka_records.cc kafka_source.cc)
 
 # mirror/
-set(mirror_sources mirror/decisions.cc mirror/mirror.cc mirror/offset_sync.cc mirror/promote.cc mirror/queue_sync.cc
-    mirror/resolve.cc mirror/site.cc mirror/status.cc mirror/topic_copier.cc)
+set(mirror_sources mirror/compare.cc mirror/decisions.cc mirror/mirror.cc mirror/needed_grants.cc mirror/offset_sync.cc mirror/promote.cc
+    mirror/queue_sync.cc mirror/resolve.cc mirror/site.cc mirror/status.cc mirror/topic_copier.cc)
 
 # backup/
 set(backup_sources backup_plan.cc backup_reader.cc backup_writer.cc catalog.cc create.cc directory_store.cc format.cc job_runner.cc
-                   object_store.cc prune.cc restore.cc s3_protocol.cc s3_store.cc store_lock.cc verify.cc)
+                   object_store.cc prune.cc restore.cc restore_choice.cc restore_offsets.cc s3_protocol.cc s3_store.cc store_lock.cc verify.cc)
 list(TRANSFORM backup_sources PREPEND backup/)
 
 flotilla_library(

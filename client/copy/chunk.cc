@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "client/cpp/wire_walk.h"
+#include "flotilla/v1/records.pb.h"
 #include "storage/base/crc32c.h"
 
 namespace flotilla::copy {
@@ -36,6 +37,24 @@ size_t MemoryBytes(const Chunk& chunk) {
   return bytes;
 }
 
+Result<Bytes> OpenBatch(const Batch& batch) {
+  if (batch.codec == client::Codec::kNone) return batch.content;
+  Result<Bytes> records = client::Decompress(batch.codec, batch.content.view(), batch.uncompressed_bytes);
+  if (!records.ok()) return records.error().Prefixed("offset " + std::to_string(batch.base_offset));
+  return records;
+}
+
+uint32_t RecordChecksum(const Batch& batch, int64_t offset) {
+  const Result<Bytes> records = OpenBatch(batch);
+  if (!records.ok()) return 0;
+  client::WireWalk walk(records->view());
+  for (int64_t at = batch.base_offset; at <= offset; ++at) {
+    if (!walk.Next() || !walk.is_bytes()) return 0;
+  }
+  v1::Record record;
+  return record.ParseFromArray(walk.bytes().data(), static_cast<int>(walk.bytes().size())) ? crc32c::Value(record.SerializeAsString()) : 0;
+}
+
 Result<Batch> SliceBatch(const Batch& batch, int64_t first_offset, int64_t end_offset) {
   const int64_t first = std::max(first_offset, batch.base_offset);
   const int64_t end = std::min(end_offset, batch.end_offset());
@@ -44,12 +63,9 @@ Result<Batch> SliceBatch(const Batch& batch, int64_t first_offset, int64_t end_o
 
   // The slice gets a new CRC, which must not vouch for damaged bytes.
   if (crc32c::Value(batch.content.view()) != batch.crc32c) return CorruptBatchError(batch, "fails its CRC check");
-  Bytes records = batch.content;
-  if (batch.codec != client::Codec::kNone) {
-    Result<Bytes> decompressed = client::Decompress(batch.codec, batch.content.view(), batch.uncompressed_bytes);
-    if (!decompressed.ok()) return decompressed.error().Prefixed("offset " + std::to_string(batch.base_offset));
-    records = *std::move(decompressed);
-  }
+  const Result<Bytes> opened = OpenBatch(batch);
+  if (!opened.ok()) return opened.error();
+  const Bytes& records = *opened;
   const std::optional<size_t> skipped = BytesOfFirstRecords(records.view(), first - batch.base_offset);
   const std::optional<size_t> kept = skipped ? BytesOfFirstRecords(records.view().substr(*skipped), end - first) : std::nullopt;
   if (!kept) return CorruptBatchError(batch, "does not hold " + std::to_string(batch.record_count) + " records");

@@ -44,8 +44,20 @@ struct Chunk {
   std::vector<Batch> batches = {};  // ascending, and inside the range; may be empty
 };
 
+// Identifies a record that was copied, so that another record at its offset is recognized.
+struct RecordMark {
+  int64_t offset = 0;
+  int64_t append_timestamp_ms = 0;
+  uint32_t crc32c = 0;  // of the serialized record; 0 where only the append time is compared
+};
+
 // The bytes of its batches, and a fixed overhead for each.
 size_t MemoryBytes(const Chunk& chunk);
+
+// The serialized RecordSet. CORRUPT_MESSAGE.
+Result<Bytes> OpenBatch(const Batch& batch);
+// Of the record at `offset`, which is in `batch`, as protobuf's library serializes it. 0: it is malformed.
+uint32_t RecordChecksum(const Batch& batch, int64_t offset);
 
 // The records of `batch` in [first_offset, end_offset), at least one. Opens the batch only if it must be cut. CORRUPT_MESSAGE.
 Result<Batch> SliceBatch(const Batch& batch, int64_t first_offset, int64_t end_offset);

@@ -1,7 +1,6 @@
 #include "client/copy/engine.h"
 
 #include <algorithm>
-#include <atomic>
 #include <deque>
 #include <limits>
 #include <map>
@@ -23,12 +22,6 @@ constexpr size_t kEngineReadBytesMax = size_t{1} << 20;
 // A rate limit allows a burst of this fraction of a second.
 constexpr int kEngineBurstsPerSecond = 10;
 
-// Unique in the process, because a reader or a writer may serve one engine after another.
-CursorId NewCursorId() {
-  static std::atomic<CursorId> last{0};
-  return ++last;
-}
-
 struct ChunkInFlight {
   int64_t first_offset = 0;
   int64_t end_offset = 0;
@@ -46,6 +39,19 @@ ChunkInFlight SummarizeChunk(const Chunk& chunk) {
     summary.append_timestamp_ms = batch.append_timestamp_ms;
   }
   return summary;
+}
+
+RecordMark MarkOf(const Batch& batch, int64_t offset, const DivergenceCheck& check) {
+  return {
+      .offset = offset, .append_timestamp_ms = batch.append_timestamp_ms, .crc32c = check.by_content ? RecordChecksum(batch, offset) : 0};
+}
+
+// `chunk` starts at the offset of the last record.
+bool HasLastRecord(const Chunk& chunk, const DivergenceCheck& check) {
+  const RecordMark& copied = *check.last_record;
+  if (chunk.batches.empty() || chunk.batches.front().base_offset > copied.offset) return check.compacted;
+  const RecordMark found = MarkOf(chunk.batches.front(), copied.offset, check);
+  return check.by_content ? found.crc32c == copied.crc32c : found.append_timestamp_ms == copied.append_timestamp_ms;
 }
 
 }  // namespace
@@ -96,6 +102,7 @@ class Engine::Impl {
   enum class Stage : uint8_t {
     kBackoff,         // it has no cursor
     kLocating,        // waits for the sink's end offset
+    kChecking,        // the probe reads the last copied record
     kCopying,         // the reader's cursor is open
     kDraining,        // the reader has stopped; waits for the chunks in flight
     kConfirmingHole,  // waits for the sink's end offset, because another copier may have had the records
@@ -108,12 +115,14 @@ class Engine::Impl {
     JobProgress progress = {};
     Stage stage = Stage::kBackoff;
     CursorId cursor = 0;  // the same at the reader and the writer
+    CursorId probe = 0;   // at the reader only
     int64_t read_offset = 0;
     std::deque<ChunkInFlight> in_flight = {};
     std::deque<ChunkInFlight> in_doubt = {};  // were in flight when the last cursor ended
-    // Why the reader has stopped. With neither, it has reached the stop offset.
+    // Why the reader has stopped. With none of these, it has reached the stop offset.
     std::optional<v1::CopyHole> hole = {};
     Error read_error = {};
+    bool interrupted = false;
     Duration backoff = kEngineBackoffMin;
 
     int64_t stop_offset() const { return job.stop_offset.value_or(std::numeric_limits<int64_t>::max()); }
@@ -180,12 +189,14 @@ class Engine::Impl {
     if (!run.in_flight.empty()) run.in_doubt = std::exchange(run.in_flight, {});
     run.hole.reset();
     run.read_error = {};
+    run.interrupted = false;
     run.stage = Stage::kBackoff;
   }
 
   void StopReading(Run& run) {
-    if (run.stage != Stage::kCopying) return;
-    reader_.Close(run.cursor);
+    if (run.stage != Stage::kCopying && run.stage != Stage::kChecking) return;
+    reader_.Close(run.stage == Stage::kCopying ? run.cursor : run.probe);
+    by_cursor_.erase(std::exchange(run.probe, 0));
     --reading_;
     run.stage = Stage::kDraining;
   }
@@ -227,7 +238,18 @@ class Engine::Impl {
       if (chunk.first_offset < end_offset) HoldAppendTime(run, chunk);
       if (chunk.end_offset <= end_offset) CountAcknowledged(run, chunk);
     }
+    if (!run.job.check || !run.job.check->last_record) return StartCopying(run);
+    run.probe = NewCursorId();
+    by_cursor_[run.probe] = &run;
+    reader_.Open(run.probe, {.topic = run.job.from.topic, .partition = run.job.from.partition}, run.job.check->last_record->offset);
+    ++reading_;
+    run.stage = Stage::kChecking;
+  }
+
+  void StartCopying(Run& run) {
+    run.progress.checked = true;
     run.stage = Stage::kDraining;
+    const int64_t end_offset = run.read_offset;
     const int64_t skip_to = std::min(run.job.skip_to_offset, run.stop_offset());
     if (run.job.skip_from_offset <= end_offset && end_offset < skip_to) Write(run, {.first_offset = end_offset, .end_offset = skip_to});
     if (run.read_offset >= run.stop_offset()) return FinishIfDrained(run);
@@ -270,22 +292,50 @@ class Engine::Impl {
 
   void OnRead(ReadEvent event) {
     const auto found = by_cursor_.find(event.cursor);
-    if (found == by_cursor_.end() || found->second->stage != Stage::kCopying) return;
+    if (found == by_cursor_.end()) return;
     Run& run = *found->second;
+    if (event.cursor != run.probe && run.stage != Stage::kCopying) return;
     if (event.source_end_offset) run.progress.source_end_offset = event.source_end_offset;
     if (event.retrying) run.progress.error = event.error;
+    run.stage == Stage::kChecking ? OnProbeRead(run, event) : OnCopyRead(run, std::move(event));
+    Publish(run);
+  }
+
+  // A record that was trimmed proves nothing.
+  void OnProbeRead(Run& run, const ReadEvent& event) {
+    if (!event.chunk && !event.hole && (event.error.ok() || event.retrying)) return;
+    StopReading(run);
+    if (event.chunk ? !HasLastRecord(*event.chunk, *run.job.check) : event.hole && event.hole->kind() == v1::COPY_HOLE_KIND_DIVERGED) {
+      run.progress.state = JobState::kHole;
+      run.progress.hole.set_kind(v1::COPY_HOLE_KIND_DIVERGED);
+      run.progress.hole.set_partition(run.job.from.partition);
+      run.progress.hole.set_time_ms(clock_.WallMillis());
+      run.progress.error = {};
+    } else if (!event.error.ok() && !event.retrying) {
+      run.progress.state = JobState::kFailed;
+      run.progress.error = event.error;
+    } else {
+      StartCopying(run);
+    }
+  }
+
+  void OnCopyRead(Run& run, ReadEvent event) {
     // An idle job makes no progress that would clear its error.
-    if (event.error.ok() && !event.chunk && run.in_flight.empty()) run.progress.error = {};
+    if (event.error.ok() && !event.chunk && run.in_flight.empty()) {
+      run.progress.error = {};
+      run.backoff = kEngineBackoffMin;
+    }
 
     if (event.chunk) run.read_error = Forward(run, *std::move(event.chunk));
     const bool complete = run.read_offset >= run.stop_offset();
     if (!complete && run.read_error.ok()) {
       run.hole = std::move(event.hole);
       if (!event.retrying) run.read_error = event.error;
+      run.interrupted = event.retrying && run.job.check && run.job.check->last_record;
     }
-    if (complete || run.hole || !run.read_error.ok()) StopReading(run);
+    if (run.interrupted) run.progress.checked = false;
+    if (complete || run.hole || run.interrupted || !run.read_error.ok()) StopReading(run);
     FinishIfDrained(run);
-    Publish(run);
   }
 
   Error Forward(Run& run, Chunk chunk) {
@@ -298,6 +348,10 @@ class Engine::Impl {
     const int64_t end_offset = std::min(chunk.end_offset, run.stop_offset());
     Result<Chunk> slice = SliceChunk(std::move(chunk), run.read_offset, end_offset);
     if (!slice.ok()) return slice.error();
+    if (run.job.check && !slice->batches.empty()) {
+      const Batch& last = slice->batches.back();
+      run.job.check->last_record = MarkOf(last, last.end_offset() - 1, *run.job.check);
+    }
     Write(run, *std::move(slice));
     return {};
   }
@@ -314,6 +368,7 @@ class Engine::Impl {
 
   void FinishIfDrained(Run& run) {
     if (run.stage != Stage::kDraining || !run.in_flight.empty()) return;
+    if (run.interrupted) return Resync(run);
     if (run.hole) {
       run.stage = Stage::kConfirmingHole;
       writer_.EndOffset(run.cursor);
@@ -345,7 +400,7 @@ class Engine::Impl {
   std::map<JobId, Run> runs_;
   std::map<CursorId, Run*> by_cursor_;
   std::multimap<MonotonicTime, JobId> resyncs_;
-  size_t reading_ = 0;  // runs in Stage::kCopying
+  size_t reading_ = 0;  // runs in Stage::kChecking or Stage::kCopying
   size_t in_flight_bytes_ = 0;
   MonotonicTime read_at_;  // the rate limit allows no read before
 

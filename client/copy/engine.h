@@ -20,6 +20,14 @@ namespace flotilla::copy {
 
 using JobId = uint64_t;
 
+// A source that has lost records reuses their offsets. So whenever a job starts or resumes reading, it first compares the last record that
+// it has copied with the source's, and stops at a DIVERGED hole if they differ.
+struct DivergenceCheck {
+  bool by_content = false;                     // else by append time
+  bool compacted = false;                      // a record that the source lacks proves nothing
+  std::optional<RecordMark> last_record = {};  // absent: the sink has none
+};
+
 // The copying of one partition.
 struct Job {
   ReadFrom from;
@@ -30,6 +38,8 @@ struct Job {
   int64_t skip_to_offset = 0;
   // The job is done once the sink ends here or later; it writes nothing beyond. Absent: it follows the source.
   std::optional<int64_t> stop_offset = {};
+  // Absent: the source never changes.
+  std::optional<DivergenceCheck> check = {};
 };
 
 enum class JobState : uint8_t { kRunning, kDone, kHole, kFailed };
@@ -38,6 +48,7 @@ struct JobProgress {
   JobState state = JobState::kRunning;
   std::optional<int64_t> end_offset = {};         // acknowledged by the sink; absent until the sink has responded
   std::optional<int64_t> source_end_offset = {};  // the latest high watermark that the reader reported
+  bool checked = false;                           // no DivergenceCheck is due
   int64_t append_timestamp_ms = 0;                // of the last acknowledged batch; 0: none yet
   uint64_t records = 0;                           // acknowledged in this job
   uint64_t bytes = 0;                             // the same, as stored

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "client/copy/patterns.h"
+#include "flotilla/v1/group.pb.h"
 #include "flotilla/v1/transaction.pb.h"
 
 namespace flotilla::copy {
@@ -80,6 +81,20 @@ Result<v1::GetServerInfoResponse> ReadServerInfo(client::Client& client) {
   return info;
 }
 
+Result<v1::Topic> ReadTopic(client::Client& client, const std::string& name) {
+  v1::GetTopicRequest request;
+  request.mutable_topic()->set_name(name);
+  v1::GetTopicResponse response;
+  if (Error error = client.Call("/flotilla.v1.AdminService/GetTopic", request, &response); !error.ok()) return error;
+  return response.topic();
+}
+
+Error CheckTopicIsCopy(client::Client& client, const std::string& name) {
+  const Result<v1::Topic> topic = ReadTopic(client, name);
+  if (!topic.ok() || topic->mode() == v1::TOPIC_MODE_COPY) return topic.error();
+  return Error(client::ErrorCode::kFailedPrecondition, "MODE_CHANGED", client::Retry::kNever, "topic " + name + " is no longer a copy");
+}
+
 Result<std::vector<v1::Topic>> ListMatchingTopics(client::Client& client, const std::vector<std::string>& patterns) {
   std::vector<v1::Topic> topics;
   v1::ListTopicsRequest request;
@@ -111,6 +126,17 @@ Result<std::vector<v1::PartitionDetails>> ListPartitionDetails(client::Client& c
   v1::ListPartitionsResponse response;
   if (Error error = ReadAllPages(client, "/flotilla.v1.AdminService/ListPartitions", request, &response); !error.ok()) return error;
   return std::vector<v1::PartitionDetails>(response.partitions().begin(), response.partitions().end());
+}
+
+Result<std::vector<std::string>> ListGroupsWithMembers(client::Client& client) {
+  v1::ListGroupsResponse response;
+  if (Error error = ReadAllPages(client, "/flotilla.v1.GroupService/ListGroups", v1::ListGroupsRequest(), &response); !error.ok())
+    return error;
+  std::vector<std::string> names;
+  for (const v1::GroupSummary& group : response.groups()) {
+    if (group.members() > 0) names.push_back(group.group());
+  }
+  return names;
 }
 
 Result<std::vector<int64_t>> ListCommittingTransactions(client::Client& client) {

@@ -18,6 +18,7 @@ namespace flotilla::copy {
 
 inline constexpr char kFetchMethod[] = "/flotilla.v1.ConsumeService/Fetch";
 inline constexpr char kListOffsetsMethod[] = "/flotilla.v1.ConsumeService/ListOffsets";
+inline constexpr char kGetAuthMethod[] = "/flotilla.v1.SecurityService/GetAuth";
 // The API's limit for the items, partitions or offsets of a request, and for a page.
 inline constexpr int32_t kItemsPerRequestMax = 1000;
 
@@ -44,10 +45,14 @@ Error ReadAllPages(client::Client& client, const std::string& method, Request re
 
 // Of a node that knows its cluster's id and feature level.
 Result<v1::GetServerInfoResponse> ReadServerInfo(client::Client& client);
+Result<v1::Topic> ReadTopic(client::Client& client, const std::string& name);
+// For calls that take no condition on the mode. MODE_CHANGED.
+Error CheckTopicIsCopy(client::Client& client, const std::string& name);
 Result<std::vector<v1::Topic>> ListMatchingTopics(client::Client& client, const std::vector<std::string>& patterns);
 Result<std::vector<PartitionOffsets>> ListPartitionOffsets(client::Client& client, const TopicKey& topic, int32_t partition_count);
 // Without `topic`: of all topics.
 Result<std::vector<v1::PartitionDetails>> ListPartitionDetails(client::Client& client, const std::optional<TopicKey>& topic);
+Result<std::vector<std::string>> ListGroupsWithMembers(client::Client& client);
 // For AwaitCommitMarkers. Only the transactions that the caller may describe.
 Result<std::vector<int64_t>> ListCommittingTransactions(client::Client& client);
 

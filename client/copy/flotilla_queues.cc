@@ -16,6 +16,15 @@ constexpr int32_t kQueuesFeatureLevel = 8;
 // A QueueSummary names no more topics than this.
 constexpr int kQueueSummaryTopicsMax = 100;
 
+// A cluster below the feature level of queues has none.
+Result<v1::ListQueuesResponse> ListAllQueues(client::Client& client) {
+  v1::ListQueuesResponse listed;
+  Error error = CheckClusterHasQueues(client);
+  if (error.ok()) error = ReadAllPages(client, kListQueuesMethod, v1::ListQueuesRequest(), &listed);
+  if (!error.ok() && error.reason() != "UNSUPPORTED") return error;
+  return listed;
+}
+
 // Nothing: there is no such queue.
 Result<std::optional<v1::QueueState>> ExportOneQueue(client::Client& client, const std::string& queue) {
   v1::ExportQueueRequest request;
@@ -52,12 +61,7 @@ Error KeepSettingsOfSharedQueue(client::Client& client, v1::QueueState* state) {
 
 Error CheckQueueTopicsAreCopies(client::Client& client, const v1::QueueState& state) {
   for (const std::string& topic : TopicsOfQueueState(state)) {
-    v1::GetTopicRequest request;
-    request.mutable_topic()->set_name(topic);
-    v1::GetTopicResponse response;
-    if (Error error = client.Call("/flotilla.v1.AdminService/GetTopic", request, &response); !error.ok()) return error;
-    if (response.topic().mode() == v1::TOPIC_MODE_COPY) continue;
-    return Error(client::ErrorCode::kFailedPrecondition, "MODE_CHANGED", client::Retry::kNever, "topic " + topic + " is no longer a copy");
+    if (Error error = CheckTopicIsCopy(client, topic); !error.ok()) return error;
   }
   return {};
 }
@@ -76,24 +80,35 @@ Error CheckClusterHasQueues(client::Client& client) {
 Result<QueueStates> ExportMatchingQueues(client::Client& client, const std::vector<std::string>& patterns,
                                          const std::vector<TopicKey>& topics) {
   QueueStates states;
-  if (topics.empty()) return states;
-  const Error supported = CheckClusterHasQueues(client);
-  if (supported.reason() == "UNSUPPORTED") return states;
-  if (!supported.ok()) return supported;
-  v1::ListQueuesResponse listed;
-  if (Error error = ReadAllPages(client, kListQueuesMethod, v1::ListQueuesRequest(), &listed); !error.ok()) return error;
+  const Result<v1::ListQueuesResponse> listed = ListAllQueues(client);
+  if (!listed.ok()) return listed.error();
   std::set<std::string> names;
   for (const TopicKey& topic : topics) names.insert(topic.name);
   const auto is_copied = [&names](const std::string& topic) { return names.contains(topic); };
-  for (const v1::QueueSummary& queue : listed.queues()) {
+  for (const v1::QueueSummary& queue : listed->queues()) {
     const bool may_read_copied =
-        queue.topics_size() >= kQueueSummaryTopicsMax || std::any_of(queue.topics().begin(), queue.topics().end(), is_copied);
+        queue.topics().empty() || queue.topics_size() >= kQueueSummaryTopicsMax || std::ranges::any_of(queue.topics(), is_copied);
     if (!may_read_copied || !MatchesAny(patterns, queue.queue())) continue;
     auto state = ExportOneQueue(client, queue.queue());
     if (!state.ok()) return state.error().Prefixed("the state of queue " + queue.queue());
-    if (state->has_value() && std::ranges::any_of(TopicsOfQueueState(**state), is_copied)) states.push_back(std::move(**state));
+    if (!state->has_value()) continue;
+    const std::set<std::string> read = TopicsOfQueueState(**state);
+    if (read.empty() || std::ranges::any_of(read, is_copied)) states.push_back(std::move(**state));
   }
   return states;
+}
+
+Result<std::vector<std::string>> ListQueuesSubscribedTo(client::Client& client, const std::string& topic) {
+  const Result<v1::ListQueuesResponse> listed = ListAllQueues(client);
+  if (!listed.ok()) return listed.error();
+  std::vector<std::string> names;
+  for (const v1::QueueSummary& queue : listed->queues()) {
+    const auto state = ExportOneQueue(client, queue.queue());
+    if (!state.ok()) return state.error().Prefixed("the state of queue " + queue.queue());
+    const auto matches = [&topic](const std::string& entry) { return SubscriptionMatches(entry, topic); };
+    if (state->has_value() && std::ranges::any_of((*state)->subscription(), matches)) names.push_back(queue.queue());
+  }
+  return names;
 }
 
 Error ImportQueueState(client::Client& client, const v1::QueueState& state, bool copies_only) {

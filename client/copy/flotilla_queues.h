@@ -15,5 +15,6 @@ Result<QueueStates> ExportMatchingQueues(client::Client& client, const std::vect
 Error ImportQueueState(client::Client& client, const v1::QueueState& state, bool copies_only);
 // Whether an import would fail with QUEUE_ACTIVE now.
 Result<bool> QueueHasWorkers(client::Client& client, const std::string& queue);
+Result<std::vector<std::string>> ListQueuesSubscribedTo(client::Client& client, const std::string& topic);
 
 }  // namespace flotilla::copy

@@ -8,16 +8,19 @@
 #include "client/copy/flotilla_calls.h"
 #include "client/copy/flotilla_queues.h"
 #include "client/copy/flotilla_writer.h"
+#include "client/copy/patterns.h"
 #include "client/copy/sink_changes.h"
 #include "flotilla/v1/admin.pb.h"
 #include "flotilla/v1/group.pb.h"
 #include "flotilla/v1/produce.pb.h"
+#include "storage/base/crc32c.h"
 #include "storage/base/limits.h"
 
 namespace flotilla::copy {
 namespace {
 
 constexpr char kSinkProduceMethod[] = "/flotilla.v1.ProduceService/Produce";
+constexpr char kSinkUpdateConfigMethod[] = "/flotilla.v1.AdminService/UpdateConfig";
 constexpr int32_t kSinkFeatureLevelMin = 7;
 
 class FlotillaSink final : public Sink {
@@ -61,6 +64,29 @@ class FlotillaSink final : public Sink {
     return followed;
   }
 
+  Error InheritSettings(const v1::Topic& topic, const std::vector<std::string>& names) override {
+    v1::UpdateConfigRequest request;
+    *request.mutable_resource()->mutable_topic() = topic.topic();
+    // A cluster refuses to turn transactions off, so that setting would fail the whole request.
+    for (const std::string& name : names) {
+      if (topic.config().contains(name) && (name != "transactions" || topic.config().at(name) != "true")) request.add_unset_names(name);
+    }
+    if (request.unset_names().empty()) return {};
+    request.set_validate_only(true);
+    v1::UpdateConfigResponse response;
+    if (Error error = client_.Call(kSinkUpdateConfigMethod, request, &response); !error.ok()) return error;
+    request.clear_unset_names();
+    for (const v1::ConfigEntry& entry : response.entries()) {
+      const auto own = topic.config().find(entry.name());
+      const bool same = own != topic.config().end() && own->second == entry.value();
+      if (same && entry.source() != v1::CONFIG_SOURCE_TOPIC) request.add_unset_names(entry.name());
+    }
+    if (request.unset_names().empty()) return {};
+    request.set_validate_only(false);
+    request.set_request_id(client::NewRequestId());
+    return client_.Call(kSinkUpdateConfigMethod, request, &response);
+  }
+
   Result<v1::Topic> SetMode(const v1::Topic& topic, v1::TopicMode mode, const std::optional<v1::CopyInfo>& info) override {
     v1::SetTopicModeRequest request;
     *request.mutable_topic() = topic.topic();
@@ -85,11 +111,10 @@ class FlotillaSink final : public Sink {
     return ListPartitionOffsets(client_, KeyOf(topic), topic.partition_count());
   }
 
-  Result<int64_t> LastAppendTime(const v1::Topic& topic, int32_t partition) override {
-    int64_t time_ms = 0;
-    if (Error error = RetryTransientErrors(client_, [&] { return FindLastAppendTime(topic, partition, &time_ms); }); !error.ok())
-      return error;
-    return time_ms;
+  Result<std::optional<RecordMark>> LastRecord(const v1::Topic& topic, int32_t partition) override {
+    std::optional<RecordMark> last;
+    if (Error error = RetryTransientErrors(client_, [&] { return FindLastRecord(topic, partition, &last); }); !error.ok()) return error;
+    return last;
   }
 
   Error ApplyStartOffsets(const v1::Topic& topic) override {
@@ -109,6 +134,43 @@ class FlotillaSink final : public Sink {
   Error CheckQueuesSupported() override { return CheckClusterHasQueues(client_); }
   Error ImportQueue(const v1::QueueState& state) override { return ImportQueueState(client_, state, /*copies_only=*/true); }
   Error ImportFinalQueue(const v1::QueueState& state) override { return ImportQueueState(client_, state, /*copies_only=*/false); }
+
+  Result<std::vector<std::string>> ListSubscribers(const std::string& topic) override {
+    Result<std::vector<std::string>> subscribers = ListQueuesSubscribedTo(client_, topic);
+    if (!subscribers.ok()) return subscribers;
+    for (std::string& queue : *subscribers) queue.insert(0, "queue ");
+    const Result<std::vector<std::string>> groups = ListGroupsWithMembers(client_);
+    if (!groups.ok()) return groups.error();
+    const auto subscribes = [&topic](const v1::GroupMember& member) {
+      return std::ranges::any_of(member.topics(), [&topic](const std::string& entry) { return SubscriptionMatches(entry, topic); });
+    };
+    for (const std::string& group : *groups) {
+      v1::GetGroupRequest request;
+      request.set_group(group);
+      v1::GetGroupResponse response;
+      const Error error = client_.Call("/flotilla.v1.GroupService/GetGroup", request, &response);
+      if (!error.ok() && error.code() != client::ErrorCode::kNotFound) return error;
+      if (std::ranges::any_of(response.members(), subscribes)) subscribers->push_back("group " + group);
+    }
+    return subscribers;
+  }
+
+  Result<std::vector<std::string>> AddCertificateRules(const std::vector<std::string>& rules) override {
+    v1::GetAuthResponse auth;
+    if (Error error = client_.Call(kGetAuthMethod, v1::GetAuthRequest(), &auth); !error.ok()) return error;
+    v1::UpdateAuthRequest request;
+    auto& merged = *request.mutable_settings()->mutable_certificate_rules();
+    merged = auth.settings().certificate_rules();
+    std::vector<std::string> added;
+    for (const std::string& rule : rules) {
+      if (std::ranges::count(merged, rule) == 0) *merged.Add() = added.emplace_back(rule);
+    }
+    if (added.empty()) return added;
+    request.set_request_id(client::NewRequestId());
+    v1::UpdateAuthResponse response;
+    if (Error error = client_.Call("/flotilla.v1.SecurityService/UpdateAuth", request, &response); !error.ok()) return error;
+    return added;
+  }
 
   Result<v1::ImportAccessResponse> ImportAccess(const v1::ImportAccessRequest& request) override {
     v1::ImportAccessResponse merged;
@@ -143,7 +205,11 @@ class FlotillaSink final : public Sink {
   std::unique_ptr<Writer> NewWriter() override { return NewFlotillaWriter(client_); }
 
  private:
-  Error Commit(const std::string& group, const std::vector<CommittedOffset>& offsets, bool copies_only) {
+  Error Commit(const std::string& group, std::vector<CommittedOffset> offsets, bool copies_only) {
+    for (const CommittedOffset& offset : offsets) {
+      if (Error error = offset.offset == kNoCommittedOffset ? DeleteOffset(group, offset) : Error(); !error.ok()) return error;
+    }
+    std::erase_if(offsets, [](const CommittedOffset& offset) { return offset.offset == kNoCommittedOffset; });
     for (size_t next = 0; next < offsets.size();) {
       v1::CommitOffsetsRequest request;
       request.set_group(group);
@@ -159,6 +225,16 @@ class FlotillaSink final : public Sink {
       if (Error error = client_.Call("/flotilla.v1.GroupService/CommitOffsets", request, &response); !error.ok()) return error;
     }
     return {};
+  }
+
+  Error DeleteOffset(const std::string& group, const CommittedOffset& offset) {
+    if (Error error = CheckTopicIsCopy(client_, offset.topic); !error.ok()) return error;
+    v1::DeleteOffsetsRequest request;
+    request.set_group(group);
+    request.mutable_topic()->set_name(offset.topic);
+    request.add_partitions(offset.partition);
+    v1::DeleteOffsetsResponse response;
+    return client_.Call("/flotilla.v1.GroupService/DeleteOffsets", request, &response, {.idempotent = false});
   }
 
   Error AddPartitions(const SourceTopic& like, v1::Topic* topic) {
@@ -182,7 +258,7 @@ class FlotillaSink final : public Sink {
     for (const std::string& name : update.unset) request.add_unset_names(name);
     request.set_request_id(client::NewRequestId());
     v1::UpdateConfigResponse response;
-    if (Error error = client_.Call("/flotilla.v1.AdminService/UpdateConfig", request, &response); !error.ok()) return error;
+    if (Error error = client_.Call(kSinkUpdateConfigMethod, request, &response); !error.ok()) return error;
     // GetTopic might reach a node that does not have the change yet.
     for (const auto& [name, value] : update.set) (*topic->mutable_config())[name] = value;
     for (const std::string& name : update.unset) topic->mutable_config()->erase(name);
@@ -257,14 +333,14 @@ class FlotillaSink final : public Sink {
   }
 
   // The log may end with a gap of any width. So this searches backwards in growing steps until it finds a batch, and then bisects.
-  Error FindLastAppendTime(const v1::Topic& topic, int32_t partition, int64_t* time_ms) {
+  Error FindLastRecord(const v1::Topic& topic, int32_t partition, std::optional<RecordMark>* last) {
     const Result<v1::FetchedPartition> at_end = FetchOnce(topic, partition, std::nullopt);
     if (!at_end.ok()) return at_end.error();
     int64_t low = at_end->log_start_offset();  // a later batch than the one found has an offset in [low, high)
     int64_t high = at_end->high_watermark();
-    bool found = false;
+    last->reset();
     for (int64_t step = 1; low < high; step = std::min(step, high / 4 + 1) * 2) {
-      const int64_t from = found ? low + (high - low) / 2 : std::max(low, high - step);
+      const int64_t from = last->has_value() ? low + (high - low) / 2 : std::max(low, high - step);
       Result<v1::FetchedPartition> fetched = FetchOnce(topic, partition, from);
       while (fetched.ok() && fetched->batches().empty() && fetched->next_offset() > fetched->start_offset() &&
              fetched->next_offset() < high) {
@@ -275,8 +351,11 @@ class FlotillaSink final : public Sink {
         high = from;
         continue;
       }
-      found = true;
-      *time_ms = fetched->batches().rbegin()->append_timestamp_ms();
+      const v1::RecordBatch& batch = *fetched->batches().rbegin();
+      if (batch.records().records().empty()) return MalformedResponseError(kFetchMethod);
+      *last = RecordMark{.offset = batch.base_offset() + batch.records().records_size() - 1,
+                         .append_timestamp_ms = batch.append_timestamp_ms(),
+                         .crc32c = crc32c::Value(batch.records().records().rbegin()->SerializeAsString())};
       low = fetched->next_offset();
     }
     return {};
@@ -287,9 +366,7 @@ class FlotillaSink final : public Sink {
     v1::FetchRequest request;
     request.set_max_wait_ms(0);
     request.set_max_bytes(1);
-    request.set_isolation_level(v1::ISOLATION_LEVEL_READ_UNCOMMITTED);
-    request.add_accepted_codecs(v1::CODEC_LZ4);
-    request.add_accepted_codecs(v1::CODEC_ZSTD);
+    request.set_receive_bytes_max(client::ReceiveBytesMax(client_.options().connection));
     v1::FetchPartition& wanted = *request.add_partitions();
     *wanted.mutable_topic() = topic.topic();
     wanted.set_partition(partition);

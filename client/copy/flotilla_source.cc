@@ -43,9 +43,18 @@ class FlotillaSource final : public Source {
       topics.push_back({.key = KeyOf(topic),
                         .partition_count = topic.partition_count(),
                         .replication_factor = topic.replication_factor(),
-                        .config = *std::move(settings)});
+                        .config = *std::move(settings),
+                        .holes = {topic.copy().holes().begin(), topic.copy().holes().end()}});
+      for (const auto& [name, value] : topics.back().config) {
+        if (!topic.config().contains(name)) topics.back().inherited_config.push_back(name);
+      }
     }
     return topics;
+  }
+
+  Error ConfirmDeleted(const std::string& topic) override {
+    const Error error = ReadTopic(client_, topic).error();
+    return error.reason() == client::reasons::kTopicNotFound ? Error() : error;
   }
 
   Result<std::vector<PartitionOffsets>> ListOffsets(const SourceTopic& topic) override {
@@ -91,6 +100,10 @@ class FlotillaSource final : public Source {
   Result<AccessExport> ExportAccess(const std::string& known_fingerprint) override {
     AccessExport access;
     if (Error error = RetryTransientErrors(client_, [&] { return ExportAllPages(known_fingerprint, &access); }); !error.ok()) return error;
+    v1::GetAuthResponse auth;
+    if (Error error = client_.Call(kGetAuthMethod, v1::GetAuthRequest(), &auth); !error.ok()) return error;
+    access.certificate_rules.assign(auth.settings().certificate_rules().begin(), auth.settings().certificate_rules().end());
+    access.administrators.assign(auth.administrators().begin(), auth.administrators().end());
     return access;
   }
 

@@ -72,7 +72,8 @@ std::string DescribeHole(const v1::CopyHole& hole) {
              " copied";
     case v1::COPY_HOLE_KIND_MISSED_TOMBSTONES:
       return where + "the source may have removed tombstones before they were copied, so the copy may have deleted keys";
-    case v1::COPY_HOLE_KIND_RECREATED: return where + "the source topic was deleted and created again";
+    case v1::COPY_HOLE_KIND_RECREATED:
+      return where + "the source topic was deleted and created again" + (where.empty() ? "" : ", or its log was truncated");
     case v1::COPY_HOLE_KIND_DIVERGED:
       return where + (has_range ? HoleOffsetsWere(hole) : "records were") + " copied and then lost at the source, which reuses offsets";
     case v1::COPY_HOLE_KIND_NOT_COPIED: return where + HoleOffsetsWere(hole) + " not copied before the promotion";

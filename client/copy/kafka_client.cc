@@ -13,6 +13,9 @@ namespace {
 using KafkaConf = KafkaPointer<rd_kafka_conf_t, rd_kafka_conf_destroy>;
 using KafkaErrorText = std::array<char, 512>;
 
+// 2.6.1. Earlier versions repeat the client's nonce in the final message of SCRAM.
+constexpr int kKafkaScramFixedVersion = 0x02060100;
+
 // Properties of connections and buffers. No other is accepted, so none can change which records are read.
 constexpr std::string_view kKafkaPropertyPrefixes[] = {"security.",
                                                        "ssl.",
@@ -150,6 +153,11 @@ Result<std::unique_ptr<KafkaClient>> KafkaClient::Create(const KafkaOptions& opt
   if (!conf.ok()) return conf.error();
   std::unique_ptr<KafkaClient> created(new KafkaClient());
   created->timeout_ms_ = static_cast<int>(std::clamp<int64_t>(options.timeout / std::chrono::milliseconds(1), 1, 3'600'000));
+  created->has_scram_defect_ =
+      rd_kafka_version() < kKafkaScramFixedVersion &&
+      std::ranges::any_of(
+          options.properties,
+          [](const auto& property) { return property.first.starts_with("sasl.mechanism") && property.second.starts_with("SCRAM"); });
   rd_kafka_conf_set_log_cb(conf->get(), nullptr);
   rd_kafka_conf_set_error_cb(conf->get(), &KafkaClient::OnError);
   rd_kafka_conf_set_opaque(conf->get(), created.get());
@@ -164,7 +172,12 @@ Result<std::unique_ptr<KafkaClient>> KafkaClient::Create(const KafkaOptions& opt
 void KafkaClient::OnError(rd_kafka_t* /*handle*/, int code, const char* reason, void* client) {
   KafkaClient& self = *static_cast<KafkaClient*>(client);
   const bool all_down = code == RD_KAFKA_RESP_ERR__ALL_BROKERS_DOWN;
-  if (!all_down || self.connection_error_.ok()) self.connection_error_ = KafkaError(static_cast<rd_kafka_resp_err_t>(code), reason);
+  std::string message = reason;
+  if (code == RD_KAFKA_RESP_ERR__AUTHENTICATION && self.has_scram_defect_) {
+    message += std::string("; Kafka 3.8.1 and later reject SCRAM from librdkafka before 2.6.1 even with the right password, and this is ") +
+               rd_kafka_version_str() + ": run the mirror on Debian 13, or use PLAIN over TLS or a client certificate";
+  }
+  if (!all_down || self.connection_error_.ok()) self.connection_error_ = KafkaError(static_cast<rd_kafka_resp_err_t>(code), message);
   if (all_down || !self.outage_.ok()) self.outage_ = self.connection_error_;
 }
 

@@ -55,6 +55,7 @@ class KafkaClient {
   static void OnError(rd_kafka_t* handle, int code, const char* reason, void* client);
 
   int timeout_ms_ = 0;
+  bool has_scram_defect_ = false;
   Error connection_error_;  // the latest since a response
   Error outage_;
   KafkaPointer<rd_kafka_t, rd_kafka_destroy> handle_;

@@ -21,10 +21,24 @@ constexpr Duration kKafkaRestartBackoff = std::chrono::milliseconds(500);
 constexpr int kKafkaRangeTimeoutMs = 5000;
 // Counted for each message, so that a poll of empty records is bounded too.
 constexpr size_t kKafkaMessageOverheadBytes = 32;
+// The sink refuses a record with more.
+constexpr size_t kKafkaHeadersMax = 1000;
 
 std::optional<std::string_view> KafkaBytesOrNull(const void* data, size_t size) {
   if (data == nullptr) return std::nullopt;
   return std::string_view(static_cast<const char*>(data), size);
+}
+
+// librdkafka returns a name as a C string, and finds a header only by its whole name.
+bool AreHeaderNamesWhole(const rd_kafka_headers_t* headers, const std::vector<client::HeaderView>& views) {
+  if (views.size() > kKafkaHeadersMax) return true;
+  std::map<std::string_view, size_t> counts;
+  for (const client::HeaderView& view : views) ++counts[view.key];
+  const void* value = nullptr;
+  size_t size = 0;
+  return std::ranges::all_of(counts, [&](const auto& count) {
+    return rd_kafka_header_get(headers, count.second - 1, std::string(count.first).c_str(), &value, &size) == RD_KAFKA_RESP_ERR_NO_ERROR;
+  });
 }
 
 // The views are valid as long as the message.
@@ -47,6 +61,9 @@ Result<KafkaRecord> RecordOfKafkaMessage(const rd_kafka_message_t& message) {
   size_t size = 0;
   while (rd_kafka_header_get_all(headers, record.headers.size(), &name, &value, &size) == RD_KAFKA_RESP_ERR_NO_ERROR) {
     record.headers.push_back({.key = name, .value = KafkaBytesOrNull(value, size).value_or(""), .value_is_null = value == nullptr});
+  }
+  if (!AreHeaderNamesWhole(headers, record.headers)) {
+    return KafkaError(RD_KAFKA_RESP_ERR__BAD_MSG, "a header name at offset " + std::to_string(message.offset) + " has a NUL character");
   }
   return record;
 }
@@ -226,8 +243,9 @@ class KafkaReader final : public Reader {
     const auto received = received_.extract(id);
     if (received.empty() || received.mapped().empty()) return;
     Cursor& cursor = cursors_.at(id);
-    Chunk chunk =
-        ChunkOfKafkaRecords(cursor.offset, received.mapped(), {.min_ms = cursor.from.append_time_min_ms, .now_ms = clock_.WallMillis()});
+    const AppendTimeRange range{
+        .min_ms = cursor.from.append_time_min_ms, .now_ms = clock_.WallMillis(), .age_ms_max = cursor.from.append_age_ms_max};
+    Chunk chunk = ChunkOfKafkaRecords(cursor.offset, received.mapped(), range);
     cursor.offset = chunk.end_offset;
     cursor.from.append_time_min_ms = chunk.batches.back().append_timestamp_ms;
     events_.push_back({.cursor = id, .chunk = std::move(chunk), .source_end_offset = CachedHighWatermark(cursor)});

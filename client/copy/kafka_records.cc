@@ -40,6 +40,7 @@ Batch NextKafkaBatch(std::span<const KafkaRecord> records, AppendTimeRange range
   for (size_t i = 0; i < sizes.size(); ++i) writer.Append(ViewOfKafkaRecord(records[i]), sizes[i]);
 
   Batch batch{.base_offset = records.front().offset, .record_count = writer.records()};
+  if (range.age_ms_max > 0 && !records.front().log_append_time) range.min_ms = std::max(range.min_ms, range.now_ms - range.age_ms_max);
   batch.append_timestamp_ms = std::max(range.min_ms, std::min(latest_ms.value_or(range.now_ms), range.now_ms));
   // A held append time must not replace the records' timestamp.
   batch.append_time = records.front().log_append_time && batch.append_timestamp_ms == latest_ms;

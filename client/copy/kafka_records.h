@@ -26,6 +26,7 @@ struct KafkaRecord {
 struct AppendTimeRange {
   int64_t min_ms = 0;  // wins over `now_ms`, so that append times never fall
   int64_t now_ms = 0;
+  int64_t age_ms_max = 0;  // as ReadFrom::append_age_ms_max
 };
 
 // The chunk from `first_offset` to the last of `records`, which are ascending, not before `first_offset`, and at least one. A batch is a

@@ -114,6 +114,12 @@ class KafkaSource final : public Source {
     return topics;
   }
 
+  Error ConfirmDeleted(const std::string& topic) override {
+    if (Error error = Connect(); !error.ok()) return error;
+    SourceTopic described{.key = {.name = topic, .id = ""}};
+    return ReadSettings({&described, 1});
+  }
+
   Result<std::vector<PartitionOffsets>> ListOffsets(const SourceTopic& topic) override {
     if (Error error = Connect(); !error.ok()) return error;
     std::vector<int32_t> partitions(static_cast<size_t>(topic.partition_count));
@@ -140,7 +146,7 @@ class KafkaSource final : public Source {
   Result<GroupOffsets> ListGroupOffsets(const std::vector<std::string>& group_patterns, const std::vector<TopicKey>& topics) override {
     GroupOffsets groups;
     if (topics.empty()) return groups;
-    const Result<std::vector<std::string>> names = ListGroups();
+    const Result<std::set<std::string>> names = ListGroups();
     if (!names.ok()) return names.error();
     std::set<std::string> topic_names;
     for (const TopicKey& topic : topics) topic_names.insert(topic.name);
@@ -214,7 +220,7 @@ class KafkaSource final : public Source {
     return {};
   }
 
-  Result<std::vector<std::string>> ListGroups() {
+  Result<std::set<std::string>> ListGroups() {
     if (Error error = Connect(); !error.ok()) return error;
     KafkaAdminRequest request(*kafka_);
     rd_kafka_ListConsumerGroups(kafka_->handle(), request.options(), request.queue());
@@ -226,9 +232,15 @@ class KafkaSource final : public Source {
     const rd_kafka_error_t** errors = rd_kafka_ListConsumerGroups_result_errors(result, &count);
     if (count > 0) return kafka_->Explain(rd_kafka_error_code(errors[0]), "listing consumer groups");
     const rd_kafka_ConsumerGroupListing_t** listings = rd_kafka_ListConsumerGroups_result_valid(result, &count);
-    std::vector<std::string> names;
-    names.reserve(count);
-    for (size_t i = 0; i < count; ++i) names.emplace_back(rd_kafka_ConsumerGroupListing_group_id(listings[i]));
+    std::set<std::string> names;
+    for (size_t i = 0; i < count; ++i) names.emplace(rd_kafka_ConsumerGroupListing_group_id(listings[i]));
+
+    // That call drops the groups of group.protocol=streams. This one has them, and does not report a broker that fails.
+    const rd_kafka_group_list* list = nullptr;
+    const rd_kafka_resp_err_t code = rd_kafka_list_groups(kafka_->handle(), nullptr, &list, kafka_->timeout_ms());
+    const KafkaPointer<const rd_kafka_group_list, rd_kafka_group_list_destroy> all(list);
+    if (code != RD_KAFKA_RESP_ERR_NO_ERROR) return kafka_->Explain(code, "listing groups");
+    for (const rd_kafka_group_info& group : std::span(all->groups, static_cast<size_t>(all->group_cnt))) names.emplace(group.group);
     return names;
   }
 

@@ -19,4 +19,13 @@ std::string FirstPatternWithoutMatch(const std::vector<std::string>& patterns, c
   return "";
 }
 
+bool SubscriptionMatches(const std::string& entry, const std::string& topic) {
+  return entry.ends_with('*') ? topic.starts_with(std::string_view(entry).substr(0, entry.size() - 1)) : topic == entry;
+}
+
+bool SubscriptionOverlaps(const std::string& entry, const std::vector<std::string>& patterns) {
+  const auto covers = [&entry](const std::string& pattern) { return SubscriptionMatches(entry, pattern); };
+  return MatchesAny(patterns, entry) || std::ranges::any_of(patterns, covers);
+}
+
 }  // namespace flotilla::copy

@@ -12,4 +12,9 @@ bool MatchesAny(const std::vector<std::string>& patterns, const std::string& nam
 // The first pattern that matches none of the names. Empty: there is none.
 std::string FirstPatternWithoutMatch(const std::vector<std::string>& patterns, const std::vector<std::string>& names);
 
+// An entry of a subscription is a topic's name, or a prefix and "*".
+bool SubscriptionMatches(const std::string& entry, const std::string& topic);
+// Whether the entry and one of the patterns can match the same name.
+bool SubscriptionOverlaps(const std::string& entry, const std::vector<std::string>& patterns);
+
 }  // namespace flotilla::copy

@@ -3,7 +3,10 @@
 #include <algorithm>
 #include <limits>
 #include <set>
+#include <tuple>
 #include <utility>
+
+#include "client/copy/patterns.h"
 
 namespace flotilla::copy {
 namespace {
@@ -11,7 +14,8 @@ namespace {
 // Narrows one queue's state.
 class QueueSelector {
  public:
-  QueueSelector(const v1::QueueState& from, const CopiedQueueTopics& topics) : from_(from), topics_(topics) {}
+  QueueSelector(const v1::QueueState& from, const CopiedQueueTopics& topics, const TopicScope& scope)
+      : from_(from), topics_(topics), scope_(scope) {}
 
   std::optional<SelectedQueue> Select() && {
     to_.set_queue(from_.queue());
@@ -20,8 +24,9 @@ class QueueSelector {
     for (int index = 0; index < from_.sources_size(); ++index) AddSource(index);
     for (const v1::QueueJobState& job : from_.jobs()) AddJob(job);
     for (const v1::QueueTopic& topic : from_.topics()) AddTopic(topic);
-    if (to_.sources().empty() && to_.topics().empty()) return std::nullopt;
     AddSubscription();
+    const bool waits = from_.sources().empty() && from_.topics().empty() && !to_.subscription().empty();
+    if (to_.sources().empty() && to_.topics().empty() && !waits) return std::nullopt;
     std::vector<std::string> warnings = Warnings();
     return SelectedQueue{.state = std::move(to_), .warnings = std::move(warnings)};
   }
@@ -85,12 +90,12 @@ class QueueSelector {
   void AddSubscription() {
     std::set<std::string> subscription;
     for (const std::string& text : from_.subscription()) {
-      const bool prefix = text.ends_with('*');
-      const std::string begin = text.substr(0, text.size() - (prefix ? 1 : 0));
-      for (auto topic = selected_.lower_bound(begin); topic != selected_.end(); ++topic) {
-        if (prefix ? !topic->starts_with(begin) : *topic != text) break;
+      auto topic = selected_.lower_bound(text.substr(0, text.find('*')));
+      for (; topic != selected_.end() && SubscriptionMatches(text, *topic); ++topic) {
         subscription.insert(NameOf(*topic) == *topic ? text : NameOf(*topic));
       }
+      const auto matches = [&text](const v1::QueueTopic& read) { return SubscriptionMatches(text, read.topic()); };
+      if (scope_ && SubscriptionOverlaps(text, *scope_) && std::ranges::none_of(from_.topics(), matches)) subscription.insert(text);
     }
     for (const std::string& text : subscription) to_.add_subscription(text);
   }
@@ -110,6 +115,7 @@ class QueueSelector {
 
   const v1::QueueState& from_;
   const CopiedQueueTopics& topics_;
+  const TopicScope& scope_;
   v1::QueueState to_;
   std::map<int, int> source_indexes_;  // from those of `from_` to those of `to_`
   std::set<std::string> selected_;
@@ -117,10 +123,31 @@ class QueueSelector {
   std::set<std::string> missing_dead_letter_topics_;
 };
 
+// By topic, dead-letter topic and partition: the position, the end of the redriven letters, and each job's offset.
+using QueueProgress = std::map<std::tuple<std::string, std::string, int32_t>, std::vector<int64_t>>;
+
+QueueProgress ProgressOfQueue(const v1::QueueState& state) {
+  QueueProgress progress;
+  std::vector<std::vector<int64_t>*> by_index;
+  for (const v1::QueueSourceState& source : state.sources()) {
+    std::vector<int64_t>& numbers = progress[{source.topic(), source.dead_letter_topic(), source.partition()}];
+    numbers = {source.next_offset(), source.redriven_end_offset()};
+    by_index.push_back(&numbers);
+  }
+  for (const v1::QueueJobState& job : state.jobs()) {
+    if (job.source() >= 0 && job.source() < state.sources_size()) by_index[static_cast<size_t>(job.source())]->push_back(job.offset());
+  }
+  return progress;
+}
+
 }  // namespace
 
-std::optional<SelectedQueue> SelectQueueState(const v1::QueueState& state, const CopiedQueueTopics& topics) {
-  return QueueSelector(state, topics).Select();
+std::optional<SelectedQueue> SelectQueueState(const v1::QueueState& state, const CopiedQueueTopics& topics, const TopicScope& scope) {
+  return QueueSelector(state, topics, scope).Select();
+}
+
+bool HasSameJobs(const v1::QueueState& state, const v1::QueueState& held) {
+  return std::ranges::includes(ProgressOfQueue(held), ProgressOfQueue(state));
 }
 
 }  // namespace flotilla::copy

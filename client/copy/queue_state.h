@@ -28,7 +28,13 @@ struct SelectedQueue {
   std::vector<std::string> warnings = {};
 };
 
-// The state in `topics`. Nothing: the queue reads none of them.
-std::optional<SelectedQueue> SelectQueueState(const v1::QueueState& state, const CopiedQueueTopics& topics);
+// The patterns (patterns.h) of the topics that a copy covers, including future ones. Absent: only the listed topics.
+using TopicScope = std::optional<std::vector<std::string>>;
+
+// The state in `topics`. Nothing: the queue reads none of them, and waits for no topic in `scope`.
+std::optional<SelectedQueue> SelectQueueState(const v1::QueueState& state, const CopiedQueueTopics& topics, const TopicScope& scope = {});
+
+// Whether `held` has the positions and unfinished jobs of `state`, in the partitions of `state`.
+bool HasSameJobs(const v1::QueueState& state, const v1::QueueState& held);
 
 }  // namespace flotilla::copy

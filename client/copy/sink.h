@@ -27,14 +27,16 @@ class Sink {
   virtual Result<v1::Topic> CreateCopy(const SourceTopic& like, int32_t replication_factor, const v1::CopyInfo& info) = 0;
   // Adds partitions up to those of `like`, and sets the settings that differ. It removes no partition.
   virtual Result<v1::Topic> Follow(const v1::Topic& topic, const SourceTopic& like) = 0;
+  // Unsets those of these settings for which the topic would inherit the same value.
+  virtual Error InheritSettings(const v1::Topic& topic, const std::vector<std::string>& names) = 0;
   // SetTopicMode, if `topic.mode_version` is still current: else VERSION_MISMATCH. Without `info`, Topic.copy is unchanged.
   virtual Result<v1::Topic> SetMode(const v1::Topic& topic, v1::TopicMode mode, const std::optional<v1::CopyInfo>& info) = 0;
   // Sends a barrier with `topic.mode_epoch` to every partition. Returns the end offsets, by partition.
   virtual Result<std::vector<int64_t>> Barrier(const v1::Topic& topic) = 0;
   // As Source::ListOffsets.
   virtual Result<std::vector<PartitionOffsets>> ListOffsets(const v1::Topic& topic) = 0;
-  // The append time of the partition's last batch; 0: it has none.
-  virtual Result<int64_t> LastAppendTime(const v1::Topic& topic, int32_t partition) = 0;
+  // The partition's last committed record. Absent: it has none.
+  virtual Result<std::optional<RecordMark>> LastRecord(const v1::Topic& topic, int32_t partition) = 0;
   // Advances the end offset of each partition that ends before its CopyInfo.start_offsets to there, and trims it to there. Idempotent.
   virtual Error ApplyStartOffsets(const v1::Topic& topic) = 0;
 
@@ -49,6 +51,10 @@ class Sink {
   virtual Error ImportQueue(const v1::QueueState& state) = 0;
   // The same for a promotion whose copies are read-only already.
   virtual Error ImportFinalQueue(const v1::QueueState& state) = 0;
+  // The queues and groups that would read a new topic of this name, as "queue mailer".
+  virtual Result<std::vector<std::string>> ListSubscribers(const std::string& topic) = 0;
+  // Appends the rules that the cluster lacks, so that every certificate still names the same user. Returns those rules.
+  virtual Result<std::vector<std::string>> AddCertificateRules(const std::vector<std::string>& rules) = 0;
   // Splits the request into calls of the allowed size, and merges the responses. Roles are imported first, and deletions last.
   virtual Result<v1::ImportAccessResponse> ImportAccess(const v1::ImportAccessRequest& request) = 0;
   // Returns false, and changes nothing, if the key exists and `overwrite` is false.

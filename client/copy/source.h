@@ -27,6 +27,8 @@ struct SourceTopic {
   int32_t replication_factor = 0;
   // The topic's effective settings under Flotilla's names, including those that it inherits from its cluster.
   std::map<std::string, std::string> config = {};
+  std::vector<std::string> inherited_config = {};  // the names of those that it inherits
+  std::vector<v1::CopyHole> holes = {};            // if it is or was a copy
 };
 
 struct PartitionOffsets {
@@ -34,6 +36,9 @@ struct PartitionOffsets {
   int64_t last_stable_offset = 0;
   int64_t high_watermark = 0;
 };
+
+// In a commit to a copy: deletes the partition's committed offset.
+inline constexpr int64_t kNoCommittedOffset = -1;
 
 struct CommittedOffset {
   std::string topic;
@@ -51,6 +56,9 @@ using QueueStates = std::vector<v1::QueueState>;
 struct AccessExport {
   std::string fingerprint;
   std::vector<v1::ExportedSubject> subjects = {};  // empty if the fingerprint was known
+  // The fingerprint does not cover these.
+  std::vector<std::string> certificate_rules = {};
+  std::vector<std::string> administrators = {};
 };
 
 class Source {
@@ -62,13 +70,15 @@ class Source {
   virtual Result<std::string> ClusterId() = 0;
   // The topics that match (patterns.h), by name, without internal topics.
   virtual Result<std::vector<SourceTopic>> ListTopics(const std::vector<std::string>& patterns) = 0;
+  // For a topic that ListTopics no longer returns. PERMISSION_DENIED: it may exist, and the caller has lost its grant.
+  virtual Error ConfirmDeleted(const std::string& topic) = 0;
   // By partition, and not older than the call. An error of one partition fails the call.
   virtual Result<std::vector<PartitionOffsets>> ListOffsets(const SourceTopic& topic) = 0;
   // By partition: the ReadFrom::read_since_ms of a read that starts now. At least 1 in a compacted topic of a Flotilla cluster, else 0.
   virtual Result<std::vector<int64_t>> ReadSince(const SourceTopic& topic) = 0;
   // The committed offsets in `topics` of the groups that match. Pending offsets of transactions are not included.
   virtual Result<GroupOffsets> ListGroupOffsets(const std::vector<std::string>& group_patterns, const std::vector<TopicKey>& topics) = 0;
-  // The whole states of the queues that match, and read one of `topics`. A source that cannot have queues returns none.
+  // The whole states of the queues that match, and read one of `topics` or no topic yet. Kafka has none.
   virtual Result<QueueStates> ExportQueues(const std::vector<std::string>& queue_patterns, const std::vector<TopicKey>& topics) = 0;
   // One consistent export.
   virtual Result<AccessExport> ExportAccess(const std::string& known_fingerprint) = 0;

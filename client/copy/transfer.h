@@ -4,6 +4,7 @@
 // Implementations retry transient errors until the cursor is closed, and report each as an event for the operator.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <optional>
 #include <vector>
@@ -16,6 +17,12 @@ namespace flotilla::copy {
 
 using CursorId = uint64_t;
 
+// Unique in the process, because a reader or a writer may serve one engine after another.
+inline CursorId NewCursorId() {
+  static std::atomic<CursorId> last{0};
+  return ++last;
+}
+
 struct ReadFrom {
   TopicKey topic;
   int32_t partition = 0;
@@ -23,6 +30,8 @@ struct ReadFrom {
   int64_t read_since_ms = 0;
   // For a source without append times of its own: no batch gets an earlier one.
   int64_t append_time_min_ms = 0;
+  // For such a source: nor one that is further in the past, unless it is the source's own. 0: no limit.
+  int64_t append_age_ms_max = 0;
 };
 
 struct ReadEvent {

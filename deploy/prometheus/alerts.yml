@@ -261,3 +261,10 @@ groups:
         annotations:
           summary: "the copy of {{ $labels.topic }} has a hole of the kind {{ $labels.kind }}"
           runbook: deploy/docs/runbook.md#flotillamirrorhole
+      - alert: FlotillaBackupIsOld
+        expr: time() - flotilla_backup_timestamp_seconds > 30 * 3600
+        for: 0m
+        labels: {severity: warning}
+        annotations:
+          summary: "the newest backup in {{ $labels.place }} is more than 30 hours old"
+          runbook: deploy/docs/runbook.md#flotillabackupisold

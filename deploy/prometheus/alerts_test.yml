@@ -311,6 +311,20 @@ tests:
               summary: the certificate of the Kafka gateway h expires in less than 30 days
               runbook: "deploy/docs/runbook.md#flotillagatewaycertificateexpires"
 
+  - name: one of two daily backups has stopped
+    interval: 1h
+    input_series:
+      - {series: 'flotilla_backup_timestamp_seconds{place="stopped"}', values: "0x32"}
+      - {series: 'flotilla_backup_timestamp_seconds{place="daily"}', values: "0x24 86400x8"}
+    alert_rule_test:
+      - eval_time: 31h
+        alertname: FlotillaBackupIsOld
+        exp_alerts:
+          - exp_labels: {severity: warning, place: stopped}
+            exp_annotations:
+              summary: the newest backup in stopped is more than 30 hours old
+              runbook: "deploy/docs/runbook.md#flotillabackupisold"
+
   - name: one mirror is down, and one has every problem
     interval: 1m
     input_series:

@@ -32,6 +32,22 @@ class BackupManualTest(AccessScene):
         tls = "--ca {FLOTILLA_CA} --cert {FLOTILLA_CERT} --key {FLOTILLA_KEY}".format(**root)
         self.shell(f"flotilla profile add new -b {self.new.addresses()} {tls}")
 
+    def test_the_unit_backs_up_prunes_and_writes_the_documented_metrics(self):
+        def localize(text):
+            return re.sub("/var/(lib|backups)/[a-z-]+|/etc/flotilla", str(self.folder), text).replace("%i", "production")
+
+        section = MANUAL.read_text().split("### On a timer")[1].split("###")[0]
+        commands = "\n".join(re.findall(r"^    (.*)$", localize(section), re.M)[:-1]).replace("node1.example.org:9650", self.cluster.addresses())
+        self.shell(re.sub(r"sudo (-u \S+ )?", "", commands).replace("--keep 14", "--keep 1"))
+        unit = localize((MANUAL.parents[1] / "systemd/flotilla-backup@.service").read_text())
+        variables = pathlib.Path(re.search(r"EnvironmentFile=(.*)", unit)[1]).read_text()
+        self.environment.update(line.split("=", 1) for line in variables.splitlines())
+        for line in 2 * re.findall(r"^ExecStart=/usr/bin/(.*)$", unit, re.M):
+            self.shell(line)
+        self.assertEqual(len(list(self.folder.glob("production/manifests/*"))), 1)
+        written = re.findall(r"^(\w+){place=", (self.folder / "production.prom").read_text(), re.M)
+        self.assertCountEqual(written, re.findall(r"`(flotilla_backup_\w+)`", section))
+
     def test_every_example_works(self):
         create_copy(self.client, "orders", replication_factor=1)
         self.assert_written(send(self.client, "orders", copy_item(0, 0, b"long ago"))[0])
@@ -51,7 +67,7 @@ class BackupManualTest(AccessScene):
         for cluster in (self.cluster, self.new):
             self.assertEqual({topic: contents(cluster, topic) for topic in before}, before)
         self.assertEqual(committed(self.new, "billing", "orders"), [(1, b"")])
-        self.assertEqual(self.client.values("orders-before"), [b"long ago"])
+        self.assertEqual(self.client.values("restored-orders"), [b"long ago"])
         consume = ("-b", self.new.addresses(), "consume", "--until-end")
         self.assertEqual(said(run_cli(*consume, "orders", environment=billing)), "long ago\njust now\n")
         self.assertNotEqual(run_cli(*consume, "payments", environment=billing).returncode, 0)

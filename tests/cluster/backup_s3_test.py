@@ -51,6 +51,15 @@ class BackupS3Test(BackupScene):
         wait_until("rclone listens", lambda: is_listening(port))
         return directory
 
+    def test_a_listed_manifest_that_is_not_found_fails_the_command_and_nothing_is_pruned(self):
+        self.client.write(self.topic, b"a")
+        ids = [self.create()["id"], self.create("--full")["id"], self.create()["id"]]
+        before = set(self.server.objects)
+        self.server.fault = lambda method, path: (404, "NoSuchKey") if path.endswith(f"{ids[-1]}.manifest") else None
+        for command in (["prune", "--keep", 1, "--yes"], ["restore"]):
+            self.assertIn("does not return it", self.backup(*command, code=3))
+        self.assertEqual(set(self.server.objects), before)
+
     def back_up_prune_and_restore(self):
         ids = []
         for arguments in ([], ["--full"], []):

@@ -4,15 +4,18 @@ import json
 import os
 import pathlib
 import signal
+import subprocess
 import threading
 import time
 
 from backup_scene import BackupScene, commit, committed, contents
+from calls import TIMEOUT_S
 from copied_queues import Worker
 from copy_calls import APPEND_TIME_MS, copy_item, create_copy, describe, send
+from flotilla.v1 import admin_pb2
 from load import Load
 from looks import metric
-from nodes import Cluster, wait_until
+from nodes import Cluster, cli, wait_until
 from open_transactions import TransactionalProducer
 from scene import long_scene, main
 
@@ -54,13 +57,16 @@ class BackupTest(BackupScene):
         self.client.write(self.topic, b"in the second backup")
         self.create()
 
+        preview = json.loads(self.backup("restore", "--dry-run", "-o", "json"))
+        self.assert_no_topic()
         report = json.loads(self.backup("restore", "-o", "json"))
+        self.assertEqual(preview, {**report, "dry_run": True})
         self.assertEqual((report["groups"], report["keys_restored"], report["keys_kept"]), (["billing"], 1, 1))
         self.assert_restored()
         self.assert_restored(self.topic + ".empty")
         target = self.target.nodes[0].client
         self.assertEqual(target.values(self.topic), [b"first" * 100, b"second", b"committed", b"in the second backup"])
-        self.assertEqual(describe(target, self.topic).config["record_bytes_max"], "2000000")
+        self.assertEqual(dict(describe(target, self.topic).config), dict(describe(self.client, self.topic).config))
         self.assertEqual(committed(self.target, "billing", self.topic), [(2, b"note")])
         self.assertEqual([self.run_on(self.target, "kv", "get", key).strip() for key in ("/app/a", "/app/b")], ["1", "newer"])
         self.assertIn("was already restored", self.backup("restore"))
@@ -87,6 +93,80 @@ class BackupTest(BackupScene):
         self.backup(*renaming)
         self.assertEqual([job.value for job in Worker(target, self.topic, self.topic + ".old").take(1)], [b"in flight"])
         self.assertEqual(restored.counts().ready, 0)
+
+    def test_a_queue_without_topics_the_holes_of_a_copy_and_a_differing_default_are_restored(self):
+        hole = {"kind": "COPY_HOLE_KIND_NOT_COPIED", "first_offset": 3, "end_offset": 5}
+        origin = {"kind": "COPY_ORIGIN_KIND_FLOTILLA", "cluster_id": "east", "topic_name": self.topic}
+        request = admin_pb2.CreateTopicRequest(topic={"name": self.topic}, replication_factor=1, copy={"origin": origin, "holes": [hole]})
+        self.client.admin.CreateTopic(request, timeout=TIMEOUT_S)
+        self.run_on(self.cluster, "queue", "create", "waits", "--topics", self.topic + ".later*")
+        self.run_on(self.target, "cluster", "config", "--set", "topic.record_bytes_max=5000")
+        self.addCleanup(self.run_on, self.target, "cluster", "config", "--unset", "topic.record_bytes_max")
+        self.create()
+        output = self.backup("restore", "--topics", self.topic + "*")
+        self.assertRegex(output, "(?s)restored queues: waits\n.*offsets 3 to 4 were not copied")
+        restored = describe(self.target.nodes[0].client, self.topic)
+        self.assertEqual((len(restored.copy.holes), list(restored.config)), (1, ["record_bytes_max"]))
+        self.run_on(self.cluster, "queue", "delete", "waits", "--yes")
+
+    def test_only_offsets_and_queues_are_restored_into_the_same_topic(self):
+        self.create_topic()
+        self.client.write(self.topic, b"done", b"unfinished")
+        worker = Worker(self.client, self.topic)
+        worker.finish(worker.take(2)[0])
+        for group in ("reset", "other"):
+            commit(self.cluster, group, self.topic, 1)
+        self.create()
+        self.run_on(self.cluster, "queue", "delete", self.topic, "--force", "--yes")
+        for group in ("reset", "other"):
+            commit(self.cluster, group, self.topic, 2)
+        restore = ("backup", "restore", self.place, "--only-offsets", "--groups", f"reset,{self.topic}")
+        self.assertIn("would restore groups: reset\n", self.run_on(self.cluster, *restore, "--dry-run"))
+        self.assertIn("overwrites the committed offsets of reset", self.run_on(self.cluster, *restore, code=2))
+        self.assertIn("matches 'typo'", self.run_on(self.cluster, *restore, "--groups", "typo", "--yes", code=4))
+        self.assertEqual(committed(self.cluster, "reset", self.topic), [(2, b"")])
+        self.run_on(self.cluster, *restore, "--yes")
+        self.assertEqual([committed(self.cluster, group, self.topic)[0][0] for group in ("reset", "other")], [1, 2])
+        self.assertEqual([job.value for job in worker.take(1)], [b"unfinished"])
+        self.target.nodes[0].client.create_topic(self.topic, 1, 1)
+        self.assertIn("has another one of that name", self.run_on(self.target, *restore, "--yes", code=5))
+
+    def test_a_new_name_that_a_subscriber_of_the_topic_would_read_too_is_refused(self):
+        self.create_topic()
+        self.client.write(self.topic, b"a")
+        self.create()
+        restore = ("backup", "restore", self.place, "--no-offsets", "--as", self.topic + "-before")
+        self.run_on(self.cluster, "queue", "create", "prefixed", "--topics", self.topic + "*")
+        self.assertIn("queue prefixed subscribes", self.run_on(self.cluster, *restore, code=5))
+        self.run_on(self.cluster, "queue", "delete", "prefixed", "--yes")
+        member = self.start(self.cluster, "consume", self.topic + "*", "--group", "prefixed")
+        self.assertEqual(member.stdout.readline(), "a\n")
+        self.assertIn("group prefixed subscribes", self.run_on(self.cluster, *restore, code=5))
+
+    def test_until_fails_unless_the_backup_has_that_time_or_is_named(self):
+        self.create_topic()
+        self.client.write(self.topic, b"a", b"b")
+        first = self.create()
+        restore = ("restore", "--topics", self.topic, "--until", first["end_time_ms"] + 1)
+        self.assertIn("before --until", self.backup(*restore, code=5))
+        self.run_on(self.cluster, "topic", "trim", self.topic, "-p", 0, "--before", 1, "--yes")
+        self.create()
+        self.assertRegex(self.backup(*restore, code=5), rf"earlier backup {first['id']} has, in these topics: {self.topic} \(trimmed\)")
+        self.assert_no_topic()
+        self.backup(*restore, "--backup", first["id"])
+        self.assertEqual(self.target.nodes[0].client.values(self.topic), [b"a", b"b"])
+
+    def test_a_full_disk_can_be_pruned(self):
+        mount = ("unshare", "--map-root-user", "--mount", "sh", "-ec")
+        if subprocess.run([*mount, f"mount -t tmpfs none {self.folder}"], capture_output=True).returncode != 0:
+            self.skipTest("this user may not make a mount namespace")
+        self.create_topic()
+        self.client.write(self.topic, b"a")
+        create = f'"$0" -b {self.cluster.addresses()} backup create {self.place} --topics {self.topic} --full'
+        script = f"""mount -t tmpfs -o size=1m none {self.folder}; {create}; {create}
+                     cat /dev/zero >{self.folder}/filler || "$0" backup prune {self.place} --keep 1 --yes"""
+        done = subprocess.run([*mount, script, cli()], env=self.environment, capture_output=True, text=True, timeout=120)
+        self.assertIn("deleted backup", done.stdout, done.stderr)
 
     def test_a_restore_changes_nothing_if_one_topic_exists(self):
         self.create_topic()

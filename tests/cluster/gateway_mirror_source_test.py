@@ -57,7 +57,7 @@ class MirrorSourceTest(SecuredGatewayScene):
         self.assertEqual([offset.offset for offset in offsets], [1])
 
     def test_append_times_do_not_fall_after_a_restart_behind_a_gap(self):
-        self.create_topic(config={"transactions": "true"})
+        self.create_topic(config={"transactions": "true", "retention_ms": "-1"})
         producer = self.producer({**self.certificate("root"), "transactional.id": "late"})
         producer.init_transactions(PATIENCE_S)
 

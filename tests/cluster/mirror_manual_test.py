@@ -69,6 +69,7 @@ class MirrorManualTest(MirrorScene):
         wait_until("the metrics are those of the manual", lambda: {name.partition("{")[0] for name in service.metrics()} == documented)
         self.assertEqual(service.stop(), 0)
 
+        self.assertIn("equal", self.follow("Compare the sites"))
         self.follow("Holes")
         self.write(self.source, b"second")
         commit(self.source, "billing", "orders", 1)

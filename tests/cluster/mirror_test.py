@@ -2,6 +2,8 @@
 import contextlib
 import os
 import pathlib
+import shutil
+import signal
 import tempfile
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -73,16 +75,45 @@ class FollowingTest(TwoSites):
         producer = self.open_transaction(b"aborted")
         self.write(self.source, b"output")
         commit(self.source, self.topic, f"{self.topic}.in", 1)
-        self.start_mirror()
+        mirror = self.start_mirror()
         self.wait_for_values(self.sink, [b"job"], f"{self.topic}.in")
         reports = set()
         wait_until("three reports", lambda: reports.add(str(self.status().get(self.topic, {}).get("report"))) or len(reports) > 3)
         self.assertEqual(self.status()[self.topic]["lag_records"], "2")
+        mirror.wait_for_log(f"held back by an open transaction in topic {self.topic}\n")
+        wait_until("it is reported", lambda: "open transaction" in self.status()[self.topic]["report"].get("offsets_problem", ""))
+        self.at_west_alone("status", status=9)
         self.assertNotIn(self.topic, self.at(self.west, "group list").stdout)
 
         producer.end(commit=False)
         wait_until("the offset arrives", lambda: committed(self.sink, self.topic))
         self.assertEqual(list(contents(self.sink, self.topic)[0][1]), [1])
+
+    def test_offsets_and_queues_that_were_changed_at_the_destination_are_repaired(self):
+        self.create(b"a", b"b", b"c", partitions=2)
+        self.write(self.source, b"d", partition=1)
+        commit(self.source, self.topic, self.topic, 1)
+        self.at(self.east, f"queue create {self.topic} --topics {self.topic}")
+        self.at(self.east, f"queue create {self.topic}.waits --topics {self.topic}.later*")
+        self.forward("run --until-end")
+        self.assertRegex(self.forward("verify").stdout, rf"\n{self.topic} +equal +4 +0\n")
+        commit(self.sink, self.topic, self.topic, 1, partition=1)
+        self.assertIn("is ahead of the source in partition 1", self.forward("verify", status=9).stdout)
+        commit(self.sink, "local", self.topic, 2)
+        west = Worker(self.sink, self.topic)
+
+        def work_off():
+            west.finish(*west.take(4))
+
+        self.start_mirror()
+        for change in (lambda: commit(self.sink, self.topic, self.topic, 3), lambda: self.at(self.west, f"group delete {self.topic} --yes"),
+                       work_off, lambda: self.at(self.west, f"queue delete {self.topic} --yes")):
+            change()
+            wait_until("the offsets are repaired", lambda: committed(self.sink, self.topic) == {(self.topic, 0): 1})
+            wait_until("the queue is repaired", lambda: west.counts().done_total == 0)
+        self.assertEqual(committed(self.sink, "local"), {(self.topic, 0): 2})
+        self.at(self.west, f"queue describe {self.topic}.waits")
+        self.forward("verify")
 
     def test_a_topic_in_the_way_is_reported_and_unchanged(self):
         self.create(b"east")
@@ -178,6 +209,36 @@ class HolesTest(TwoSites):
         self.wait_for_values(self.sink, [b"new", b"newer"])
 
 
+class OlderDirectoryTest(TwoSites):
+    def test_mirrors_verify_and_a_backup_notice_that_offsets_were_written_again(self):
+        node = self.east.nodes[0]
+        self.create(b"kept")
+        node.stop()
+        shutil.copytree(node.data_dir, self.folder / "older")
+        self.east.heal()
+        self.write(self.source, b"undone")
+        self.at(self.east, f"backup create {self.folder}/backups")
+        mirror = self.start_mirror()
+        self.wait_for_values(self.sink, [b"kept", b"undone"])
+        with Cluster(1) as north:
+            self.run_flotilla(*self.mirror_arguments("run --until-end", self.east, north))
+            mirror.process.send_signal(signal.SIGSTOP)
+            node.stop()
+            shutil.rmtree(node.data_dir)
+            shutil.copytree(self.folder / "older", node.data_dir)
+            self.east.heal()
+            self.write(self.source, b"new", b"newer")
+
+            self.assertIn("the record at offset 1 differs", self.forward("verify", status=9).stdout)
+            mirror.process.send_signal(signal.SIGCONT)
+            mirror.wait_for_log("stopped .* lost at the source")
+            self.assertEqual(self.sink.values(self.topic), [b"kept", b"undone"])
+            self.assertIn("lost at the source", self.run_flotilla(*self.mirror_arguments("run --until-end", self.east, north), status=9).stdout)
+        self.assertIn("backed up in full", self.at(self.east, f"backup create {self.folder}/backups").stderr)
+        self.at(self.west, f"backup restore {self.folder}/backups --as restored")
+        self.assertEqual(self.sink.values("restored"), [b"kept", b"new", b"newer"])
+
+
 class FailoverTest(TwoSites):
     def test_a_queue_continues_at_the_destination_with_its_unfinished_jobs_and_dead_letters(self):
         self.create(b"done", b"dead", b"in flight", b"done later")
@@ -217,7 +278,7 @@ class FailoverTest(TwoSites):
         self.forward("promote")  # nothing is left to confirm
 
     def test_mirrors_in_both_directions_follow_each_promotion_in_place(self):
-        self.create(b"0")
+        self.create(b"0", record_bytes_max="2000000")
         ids = [described(self.source, self.topic).topic.topic_id]
         self.start_mirror()
         self.start_mirror(back=True)
@@ -230,6 +291,7 @@ class FailoverTest(TwoSites):
             self.wait_for_values(copy, values)
             ids.append(described(self.source, self.topic).topic.topic_id)
         self.assertEqual(len(set(ids)), 1)
+        self.assertEqual(dict(described(self.source, self.topic).config), {"record_bytes_max": "2000000"})
         self.assert_equal_sites()
 
     def test_a_mirror_with_older_offsets_does_not_undo_those_of_a_promotion(self):
@@ -316,8 +378,15 @@ class FailoverTest(TwoSites):
     def test_an_old_site_without_records_of_its_own_needs_no_backup(self):
         self.create(b"a")
         self.forward("run --until-end")
+        for promote in (self.forward, self.at_west_alone):
+            self.assertIn("nothing was changed; the promotion", promote("promote --dry-run").stdout)
+        self.assertEqual((described(self.source, self.topic).mode_version, self.refusal(self.sink)), (0, "TOPIC_IS_COPY"))
         self.at_west_alone("promote --yes")
+        self.assertEqual(dict(described(self.sink, self.topic).config), {})
         self.write(self.sink, b"b")
+        for command in ("status", "verify", "run --until-end"):
+            self.assertIn("writable at both clusters", self.forward(command, status=9).stdout)
+        self.assertIn("writable at both clusters", self.at_west_alone("status", status=9).stdout)
         self.assertIn("writable at both clusters", self.forward("promote --yes", status=5).stderr)
         self.assertIn("in place", self.backward("resolve --failback --yes").stderr)
         self.backward("run --until-end")
@@ -372,6 +441,16 @@ class AccessTest(MirrorScene):
         self.forward("run --until-end --access", status=6)
         for grant in ("alter,write topic:*", "describe cluster"):
             said(self.attempt(self.east, f"acl grant mirror {grant}"))
+
+        said(self.attempt(self.east, f"acl grant --deny mirror describe,read,write,alter topic:{self.topic}"))
+        self.assertRegex(self.forward("status", status=9).stdout, f"{self.topic} +failing")
+        self.forward("run --until-end", status=6)
+        self.assertRegex(self.at_west_alone("status", status=9).stdout, f"{self.topic} +failing")
+        said(self.attempt(self.east, f"acl revoke mirror --deny describe,read,write,alter topic:{self.topic}"))
+        said(self.attempt(self.west, "acl revoke mirror read group:*"))
+        self.assertIn("lacks the grants read group:readers", self.forward("promote --yes", status=6).stderr)
+        self.write(self.source, b"b")
+        said(self.attempt(self.west, "acl grant mirror read group:*"))
         self.forward("promote --yes")
 
         for cluster in (self.east, self.west):
@@ -379,9 +458,15 @@ class AccessTest(MirrorScene):
         ann = self.secured.by_key(said(self.attempt(self.east, "user create ann --key")))
         said(self.attempt(self.east, f"acl grant ann read topic:{self.topic}"))
         said(self.attempt(self.west, "user create local"))
+        administrators = {}
+        for cluster in (self.east, self.west):
+            administrators[cluster] = self.secured.by_key(said(self.attempt(cluster, "user create boss --key")))
+            said(self.attempt(cluster, "acl grant boss admin cluster"))
+        said(self.attempt(self.east, "auth set --certificate-rule cn:* --certificate-rule uri:spiffe://east/*"))
         mirror = self.start_mirror("--access")
-        mirror.wait_for_log("changed=.*ann.* skipped=mirror only_at_destination=local")
-        self.assertEqual(said(self.attempt(self.west, f"consume {self.topic} --from start --until-end", ann)), "a\n")
+        mirror.wait_for_log("changed=.*ann.* only_at_destination=local kept_administrators=boss,mirror")
+        self.assertIn("uri:spiffe://east/*", said(self.attempt(self.west, "auth status", administrators[self.west])))
+        self.assertEqual(said(self.attempt(self.west, f"consume {self.topic} --from start --until-end", ann)), "a\nb\n")
 
         said(self.attempt(self.west, f"acl revoke ann read topic:{self.topic}"))
         rounds = set()

@@ -99,6 +99,8 @@ class _Handler(http.server.BaseHTTPRequestHandler):
             self.refuse(403, "SignatureDoesNotMatch")
         elif bucket != BUCKET:
             self.refuse(404, "NoSuchBucket")
+        elif self.command == "PUT" and self.headers["x-amz-checksum-sha256"] != base64.b64encode(hashlib.sha256(body).digest()).decode():
+            self.refuse(400, "InvalidRequest")  # as a bucket with Object Lock
         elif self.command == "PUT":
             objects[key] = (body, datetime.datetime.now(datetime.timezone.utc))
             self.respond(200)

@@ -15,7 +15,7 @@ from daemon import Daemon, FLOTILLA, FLOTILLAD, PATIENCE_S
 
 DEPLOY = pathlib.Path(__file__).resolve().parents[2] / "deploy"
 NODE_UNITS = ("flotilla.service", "flotilla@.service")
-UNITS = (*NODE_UNITS, "flotilla-gateway.service", "flotilla-mirror@.service")
+UNITS = (*NODE_UNITS, "flotilla-gateway.service", "flotilla-mirror@.service", "flotilla-backup@.service")
 
 
 def output(*command, check=True, **options):
@@ -43,7 +43,7 @@ def metrics_of(expression):
 class UnitsTest(unittest.TestCase):
     @needs("systemd-analyze")
     def test_systemd_has_nothing_to_say_against_the_units(self):
-        for unit in UNITS:
+        for unit in (*UNITS, "flotilla-backup@.timer"):
             said = output("systemd-analyze", "verify", "--man=no", DEPLOY / "systemd" / unit, check=False)
             # it is not installed here, which is all that may be wrong
             rest = [line for line in said.splitlines() if not re.search(r"/usr/bin/flotilla(d|-gateway)? is not executable", line) and unit.replace("@", "@i") in line]
@@ -123,6 +123,8 @@ class MonitoringTest(unittest.TestCase):
         cls.families |= set(re.findall(r"`(flotilla_gateway_\w+)`", (DEPLOY / "docs/metrics.md").read_text()))
         # tests/cluster/mirror_manual_test.py compares this page with a running mirror.
         cls.families |= set(re.findall(r"`(flotilla_mirror_\w+)`", (DEPLOY / "docs/disaster-recovery.md").read_text()))
+        # tests/cluster/backup_manual_test.py compares this page with the file that a backup writes.
+        cls.families |= set(re.findall(r"`(flotilla_backup_\w+)`", (DEPLOY / "docs/backup.md").read_text()))
         # The CLI cannot open a transaction. tests/cluster/isolation_test.py scrapes this one.
         cls.families.add("flotilla_partition_oldest_open_transaction_seconds")
 

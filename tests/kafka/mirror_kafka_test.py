@@ -5,6 +5,7 @@ import pathlib
 import re
 import socket
 import subprocess
+import time
 
 import confluent_kafka
 
@@ -12,6 +13,7 @@ from engine_scene import ENGINE_TIMEOUT_S, HERE, JVM_OPTIONS, EngineScene, downl
 from flotilla.v1 import admin_pb2
 from gateway_scene import consume, produce
 from kafka_broker import MIRRORMAKER_ONE_REPLICA, KafkaBroker
+from mirror_scene import committed, described
 from nodes import PATIENCE_S, cli, wait_until
 from secured import run_cli, said
 
@@ -135,6 +137,7 @@ class MirrorFromKafkaTest(EngineScene):
         billing.close()  # commits the offsets behind "second"
         said(self.shell(promote))
         mirror.stop()
+        self.assertRegex(said(self.mirror("verify", "--topics", "orders*")), r"\norders +equal +18 ")
         self.assert_equal_copies("orders", 3)
         self.assert_equal_copies("orders.late", 2)
         listed = self.client.admin.ListTopics(admin_pb2.ListTopicsRequest(), timeout=PATIENCE_S)
@@ -169,6 +172,53 @@ class MirrorFromKafkaTest(EngineScene):
         said(self.mirror("run", "--topics", "fields.*", "--until-end"))
         self.assert_equal_copies("fields.create")
         self.assert_equal_copies("fields.append")
+        said(self.mirror("run", "--topics", "fields.*", "--until-end"))  # the last records compare as equal
+        said(self.mirror("verify", "--topics", "fields.*"))
+
+    def test_old_records_that_kafka_serves_get_a_whole_retention_period_and_a_compaction_lag_is_kept(self):
+        self.kafka.create_topic("old", config={"cleanup.policy": "compact,delete", "min.compaction.lag.ms": "86400000"})
+        now_ms = int(time.time() * 1000)
+        for days, producer in ((10, self.kafka_producer()), (0, self.kafka_producer())):
+            produce(producer, "old", f"{days} days", key="same", timestamp=now_ms - days * 86_400_000)
+            said(self.mirror("run", "--topics", "old", "--until-end"))
+        self.assert_equal_copies("old")
+        self.assertGreaterEqual(self.client.fetch("old").batches[0].append_timestamp_ms, now_ms - 3_600_000)
+        self.assertEqual(described(self.client, "old").config["compaction_lag_ms_min"], "86400000")
+
+    def test_a_header_name_with_a_nul_stops_its_partition(self):
+        self.kafka.create_topic("nul")
+        produce(self.kafka_producer(), "nul", "value", headers=[("cut\0off", b"1")])
+        done = self.mirror("run", "--topics", "nul", "--until-end", "--timeout", "3s")
+        self.assertIn("NUL character", done.stderr)
+        self.assertEqual((done.returncode != 0, self.client.values("nul")), (True, []))
+
+    def test_a_topic_that_has_outgrown_its_copy_stops_and_writes_after_a_promotion_are_reported(self):
+        for topic in ("outgrown", "promoted"):
+            self.kafka.create_topic(topic)
+            produce(self.kafka_producer(), topic, *"ab")
+        said(self.mirror("run", "--topics", "outgrown,promoted", "--until-end"))
+        self.kafka.delete_topic("outgrown")
+        self.kafka.create_topic("outgrown")
+        produce(self.kafka_producer(), "outgrown", *"xyz")
+        self.assertIn("offset 0 differs", self.mirror("verify", "--topics", "outgrown").stdout)
+        self.assertEqual(self.mirror("run", "--topics", "outgrown", "--until-end").returncode, UNHEALTHY)
+        self.assertEqual(self.client.values("outgrown"), [b"a", b"b"])
+
+        said(self.mirror("promote", "--topics", "promoted", "--yes"))
+        said(self.mirror("status", "--topics", "promoted"))
+        produce(self.kafka_producer(), "promoted", "late")
+        self.assertEqual(self.mirror("status", "--topics", "promoted").returncode, UNHEALTHY)
+
+    def test_the_offsets_of_a_streams_group_are_copied(self):
+        self.kafka.create_topic("streamed")
+        produce(self.kafka_producer(), "streamed", *"ab")
+        application = self.in_background(f'java -cp "$KAFKA_HOME/libs/*" {HERE}/StreamsGroup.java {self.kafka.address} {self.work}/state')
+
+        def copied():
+            said(self.mirror("run", "--topics", "streamed", "--until-end"))
+            return committed(self.client, "streaming") == {("streamed", 0): 2}
+
+        application.wait_until("the offset is copied", copied)
 
     def test_compacted_records_are_gaps(self):
         self.kafka.create_topic("prices", config={"cleanup.policy": "compact", "segment.ms": "100", "min.cleanable.dirty.ratio": "0"})
@@ -261,6 +311,7 @@ class MirrorFromKafkaTest(EngineScene):
 
 class MirrorFromKafka3Test(MirrorFromKafkaTest):
     MAVEN_OPTIONS = ("-Dkafka.version=3.9.1",)
+    test_the_offsets_of_a_streams_group_are_copied = None  # Kafka 3 has no such groups
 
 
 if __name__ == "__main__":

@@ -54,6 +54,8 @@ backup::v1::Topic StartTopicBackup(const backup::v1::Topic* base, const LiveTopi
   topic.set_topic_id(live.topic.key.id);
   topic.set_replication_factor(live.topic.replication_factor);
   topic.mutable_config()->insert(live.topic.config.begin(), live.topic.config.end());
+  topic.mutable_inherited_config()->Assign(live.topic.inherited_config.begin(), live.topic.inherited_config.end());
+  topic.mutable_copy_holes()->Assign(live.topic.holes.begin(), live.topic.holes.end());
   for (int32_t index = 0; index < live.topic.partition_count; ++index) {
     const auto i = static_cast<size_t>(index);
     const int64_t log_start = live.offsets[i].log_start_offset;
@@ -71,6 +73,8 @@ backup::v1::Topic StartTopicBackup(const backup::v1::Topic* base, const LiveTopi
     partition->set_start_offset(std::max(log_start, before.start_offset()));
     partition->set_end_offset(before.end_offset());
     *partition->mutable_blocks() = before.blocks();
+    partition->set_last_record_offset(before.last_record_offset());
+    partition->set_last_append_time_ms(before.last_append_time_ms());
     // 1: the topic became compacted after these records were read, so every tombstone that was removed since counts.
     partition->set_read_since_ms(before.read_since_ms() != 0 ? before.read_since_ms() : std::min<int64_t>(live.read_since_ms[i], 1));
     for (const v1::CopyHole& hole : base->holes()) {

@@ -95,6 +95,8 @@ Error BackupWriter::Append(OpenBlock& open, const Chunk& chunk) {
     }
     *open.records.add_batches() = EncodeBackupBatch(batch);
     open.entry->set_end_offset(batch.end_offset());
+    open.entry->set_last_record_offset(batch.end_offset() - 1);
+    open.entry->set_last_append_time_ms(batch.append_timestamp_ms);
     open.bytes += batch.content.size() + kBackupBatchOverheadBytes;
     open_bytes_ += batch.content.size() + kBackupBatchOverheadBytes;
     if (Error error = open.bytes >= block_bytes_ ? CloseBlock(open) : Error(); !error.ok()) return error;

@@ -7,6 +7,16 @@
 #include "client/copy/patterns.h"
 
 namespace flotilla::copy {
+namespace {
+
+// For a manifest that was listed and then not found.
+Error ConfirmPruned(ObjectStore& store, const std::string& name) {
+  const Result<std::vector<ObjectInfo>> objects = store.List(kManifestFolder);
+  if (!objects.ok() || std::ranges::count(*objects, name, &ObjectInfo::name) == 0) return objects.error();
+  return BackupError(client::ErrorCode::kUnavailable, "STORE_FAILED", "the store lists " + name + ", and does not return it; try again");
+}
+
+}  // namespace
 
 BackupSummary SummarizeBackup(const Manifest& manifest) {
   BackupSummary summary{.id = manifest.id(),
@@ -21,6 +31,7 @@ BackupSummary SummarizeBackup(const Manifest& manifest) {
   }
   for (const backup::v1::Topic& topic : manifest.topics()) {
     summary.topics.push_back({.name = topic.name(), .id = topic.topic_id()});
+    for (const v1::CopyHole& hole : topic.copy_holes()) summary.holes.push_back({.topic = topic.name(), .hole = hole});
     for (const v1::CopyHole& hole : topic.holes()) summary.holes.push_back({.topic = topic.name(), .hole = hole});
     for (const backup::v1::Partition& partition : topic.partitions()) {
       for (const BlockRef& block : partition.blocks()) summary.record_count += block.record_count();
@@ -41,8 +52,10 @@ Result<BackupCatalog> ReadBackupCatalog(ObjectStore& store) {
       catalog.backups.push_back(SummarizeBackup(*manifest));
     } else if (IsBackupDamage(manifest.error())) {
       catalog.damaged.push_back({.id = *id, .error = manifest.error()});
-    } else if (manifest.error().code() != client::ErrorCode::kNotFound) {  // else it was pruned since the listing
+    } else if (manifest.error().code() != client::ErrorCode::kNotFound) {
       return manifest.error();
+    } else if (Error error = ConfirmPruned(store, object.name); !error.ok()) {
+      return error;
     }
   }
   std::sort(catalog.backups.begin(), catalog.backups.end(),

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <iterator>
 #include <optional>
+#include <set>
 #include <thread>
 #include <utility>
 
@@ -10,6 +11,7 @@
 #include "client/copy/backup/backup_writer.h"
 #include "client/copy/backup/errors.h"
 #include "client/copy/backup/store_lock.h"
+#include "client/copy/patterns.h"
 #include "client/copy/queue_state.h"
 #include "storage/base/coding.h"
 #include "storage/tls/digests.h"
@@ -38,6 +40,13 @@ bool BackupHasGapFrom(const backup::v1::Partition& partition, int64_t offset) {
   return std::any_of(partition.blocks().begin(), partition.blocks().end(), [offset](const BlockRef& block) {
     return block.first_offset() >= offset && block.record_count() < block.end_offset() - block.first_offset();
   });
+}
+
+DivergenceCheck DivergenceCheckOf(const backup::v1::Topic& topic, const backup::v1::Partition& partition) {
+  DivergenceCheck check{.compacted = BackupTopicHasPolicy(topic, "compact")};
+  if (partition.last_append_time_ms() == 0) return check;
+  check.last_record = RecordMark{.offset = partition.last_record_offset(), .append_timestamp_ms = partition.last_append_time_ms()};
+  return check;
 }
 
 class BackupCreator {
@@ -114,6 +123,7 @@ class BackupCreator {
       return BackupError(client::ErrorCode::kNotFound, client::reasons::kTopicNotFound, "no topic matches '" + pattern + "'");
     }
     first_listed_ = *keys;
+    if (Error error = CheckNoTopicIsHidden(); !error.ok()) return error;
     const Result<GroupOffsets> groups = source_.ListGroupOffsets({}, *keys);
     if (!groups.ok()) return groups.error();
     std::map<std::string, std::string> ids;
@@ -126,6 +136,20 @@ class BackupCreator {
         stored.set_offset(offset.offset);
         stored.set_metadata(offset.metadata);
       }
+    }
+    return {};
+  }
+
+  // A user that has lost a grant does not see the topic at all.
+  Error CheckNoTopicIsHidden() {
+    if (earlier_.empty()) return {};
+    std::set<std::string> listed;
+    for (const TopicKey& key : first_listed_) listed.insert(key.name);
+    for (const TopicKey& key : earlier_.back().topics) {
+      if (listed.contains(key.name) || !MatchesAny(options_.topics, key.name)) continue;
+      const Error error = source_.ConfirmDeleted(key.name);
+      if (!error.ok())
+        return error.Prefixed("topic " + key.name + " is in the previous backup; restore the grant, or select others with --topics");
     }
     return {};
   }
@@ -148,7 +172,7 @@ class BackupCreator {
       if (!topics_.contains(key)) copied.erase(key.name);
     }
     for (const v1::QueueState& state : std::exchange(queues_, {})) {
-      const std::optional<SelectedQueue> selected = SelectQueueState(state, copied);
+      const std::optional<SelectedQueue> selected = SelectQueueState(state, copied, options_.topics);
       if (!selected) continue;
       for (const std::string& warning : selected->warnings) observer_.on_notice(warning);
       if (Error error = files_.Append(selected->state, manifest_.add_queues()); !error.ok()) return error;
@@ -181,6 +205,7 @@ class BackupCreator {
     if (!exported.ok()) return exported.error().Prefixed("cannot export users and grants");
     backup::v1::Access subjects;
     for (const v1::ExportedSubject& subject : exported->subjects) *subjects.add_subjects() = subject;
+    for (const std::string& rule : exported->certificate_rules) subjects.add_certificate_rules(rule);
     return files_.Append(subjects, manifest_.add_access());
   }
 
@@ -304,7 +329,8 @@ class BackupCreator {
         writer.AddPartition(key, index, partition);
         runner.Start({.from = {.topic = key, .partition = index, .read_since_ms = partition->read_since_ms()},
                       .to = {.topic = key, .partition = index},
-                      .stop_offset = topic.pass_stop_offsets[static_cast<size_t>(index)]},
+                      .stop_offset = topic.pass_stop_offsets[static_cast<size_t>(index)],
+                      .check = DivergenceCheckOf(topic.entry, *partition)},
                      partition->end_offset());
       }
     }

@@ -26,7 +26,7 @@ JobRunner::JobRunner(Reader& reader, Writer& writer, const Clock& clock, const B
       advanced_(clock.Now()) {}
 
 void JobRunner::Start(const Job& job, int64_t end_offset) {
-  if (end_offset >= *job.stop_offset) return;
+  if (end_offset >= *job.stop_offset && !(job.check && job.check->last_record)) return;
   progress_.offsets_total += *job.stop_offset - end_offset;
   jobs_.emplace(engine_.Start(job), Running{.job = job, .end_offset = end_offset});
 }

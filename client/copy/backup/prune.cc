@@ -1,6 +1,7 @@
 #include "client/copy/backup/prune.h"
 
 #include <algorithm>
+#include <functional>
 #include <set>
 
 #include "client/copy/backup/errors.h"
@@ -16,21 +17,48 @@ Result<std::vector<BackupSummary>> ListBackupsToPrune(ObjectStore& store) {
   return catalog->damaged.front().error.Prefixed("nothing is pruned until this manifest is repaired or deleted");
 }
 
-Result<PrunePlan> PlanPruneOf(ObjectStore& store, const std::vector<BackupSummary>& all, const std::vector<std::string>& ids,
-                              int64_t now_ms) {
+// By backup: why it is not usable. Empty: it is.
+Result<std::vector<std::string>> FindUnusableBackups(ObjectStore& store, const std::vector<BackupSummary>& all) {
+  const Result<DataFileSizes> sizes = ListDataFiles(store);
+  if (!sizes.ok()) return sizes.error();
+  std::vector<std::string> reasons;
+  bool had_topics = false;
+  for (const BackupSummary& summary : all) {
+    const Result<Manifest> manifest = ReadManifest(store, summary.id);
+    if (!manifest.ok()) return manifest.error();
+    std::string& reason = reasons.emplace_back(had_topics && summary.topics.empty() ? "it has no topic" : "");
+    had_topics = had_topics || !summary.topics.empty();
+    for (const backup::v1::File& file : manifest->files()) {
+      if (reason.empty()) reason = CheckDataFileListed(*sizes, file).message();
+    }
+  }
+  return reasons;
+}
+
+// Prunes the backups that are `expired`, and older than `keep` usable ones.
+Result<PrunePlan> PlanPruneOf(ObjectStore& store, size_t keep, const std::function<bool(const BackupSummary&)>& expired, int64_t now_ms) {
+  const Result<std::vector<BackupSummary>> all = ListBackupsToPrune(store);
+  if (!all.ok()) return all.error();
+  const Result<std::vector<std::string>> unusable = FindUnusableBackups(store, *all);
+  if (!unusable.ok()) return unusable.error();
+  auto newer_usable = static_cast<size_t>(std::ranges::count(*unusable, ""));
   PrunePlan plan;
   std::set<std::string> needed;
   std::set<std::string> released;
   std::set<std::string> finished;
-  for (const BackupSummary& summary : all) {
+  for (size_t i = 0; i < all->size(); ++i) {
+    const BackupSummary& summary = (*all)[i];
     const Result<Manifest> manifest = ReadManifest(store, summary.id);
     if (!manifest.ok()) return manifest.error();
-    const bool pruned = &summary != &all.back() && std::count(ids.begin(), ids.end(), summary.id) != 0;
+    const bool usable = (*unusable)[i].empty();
+    if (usable) --newer_usable;
+    const bool pruned = expired(summary) && newer_usable >= keep;
     if (pruned) plan.backups.push_back(summary.id);
+    if (!pruned && !usable) plan.unusable.push_back("backup " + summary.id + " does not count, because " + (*unusable)[i]);
     finished.insert(summary.id);
     for (const backup::v1::File& file : manifest->files()) (pruned ? released : needed).insert(DataFileName(file));
   }
-  plan.kept_backups = all.size() - plan.backups.size();
+  plan.kept_backups = all->size() - plan.backups.size();
   for (const char* folder : {kDataFolder, kManifestFolder}) {
     const Result<std::vector<ObjectInfo>> objects = store.List(folder);
     if (!objects.ok()) return objects.error();
@@ -52,22 +80,16 @@ Result<PrunePlan> PlanPruneOf(ObjectStore& store, const std::vector<BackupSummar
 }  // namespace
 
 Result<PrunePlan> PlanPrune(ObjectStore& store, const Clock& clock, const PruneRule& rule) {
-  const Result<std::vector<BackupSummary>> all = ListBackupsToPrune(store);
-  if (!all.ok()) return all.error();
-  std::vector<std::string> ids;
-  for (size_t i = 0; i + rule.keep < all->size(); ++i) {
-    if (!rule.keep_since_ms || (*all)[i].start_time_ms < *rule.keep_since_ms) ids.push_back((*all)[i].id);
-  }
-  return PlanPruneOf(store, *all, ids, clock.WallMillis());
+  const auto expired = [&rule](const BackupSummary& summary) { return !rule.keep_since_ms || summary.start_time_ms < *rule.keep_since_ms; };
+  return PlanPruneOf(store, rule.keep, expired, clock.WallMillis());
 }
 
 Result<PrunePlan> PruneBackups(ObjectStore& store, const Clock& clock, const std::vector<std::string>& backups,
                                const BackupObserver& observer) {
   StoreLock lock(store, clock, StoreLock::Kind::kPrune);
   if (Error error = lock.Acquire(); !error.ok()) return error;
-  const Result<std::vector<BackupSummary>> all = ListBackupsToPrune(store);
-  if (!all.ok()) return all.error();
-  Result<PrunePlan> plan = PlanPruneOf(store, *all, backups, lock.store_time_ms());
+  const auto confirmed = [&backups](const BackupSummary& summary) { return std::ranges::count(backups, summary.id) != 0; };
+  Result<PrunePlan> plan = PlanPruneOf(store, /*keep=*/1, confirmed, lock.store_time_ms());
   if (!plan.ok()) return plan;
   // Manifests first: an interrupted prune leaves unused files, and never a backup without its files.
   std::vector<std::string> names;

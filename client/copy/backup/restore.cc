@@ -1,12 +1,15 @@
 #include "client/copy/backup/restore.h"
 
 #include <algorithm>
+#include <functional>
 #include <optional>
 #include <utility>
 
 #include "client/copy/backup/backup_plan.h"
 #include "client/copy/backup/backup_reader.h"
 #include "client/copy/backup/errors.h"
+#include "client/copy/backup/restore_choice.h"
+#include "client/copy/backup/restore_offsets.h"
 #include "client/copy/holes.h"
 #include "client/copy/patterns.h"
 #include "client/copy/queue_state.h"
@@ -55,11 +58,12 @@ class BackupRestorer {
       : store_(store), sink_(sink), clock_(clock), options_(options), observer_(observer) {}
 
   Result<RestoreReport> Run() {
-    // The first five change nothing. Promotion is last, so a writable topic has its records, committed offsets and queues.
-    for (const auto step :
-         {&BackupRestorer::ReadCluster, &BackupRestorer::ReadBackup, &BackupRestorer::CheckNames, &BackupRestorer::CheckFiles,
-          &BackupRestorer::ReadQueues, &BackupRestorer::CreateCopies, &BackupRestorer::CopyRecords, &BackupRestorer::CommitOffsets,
-          &BackupRestorer::ImportQueues, &BackupRestorer::RestoreKeys, &BackupRestorer::RestoreAccess, &BackupRestorer::PromoteCopies}) {
+    // The first six change nothing. Promotion is last, so a writable topic has its records, committed offsets and queues.
+    for (const auto step : {&BackupRestorer::ReadCluster, &BackupRestorer::ReadBackup, &BackupRestorer::CheckNames,
+                            &BackupRestorer::CheckSubscribers, &BackupRestorer::CheckFiles, &BackupRestorer::ReadQueues,
+                            &BackupRestorer::CreateCopies, &BackupRestorer::CopyRecords, &BackupRestorer::RestoreConsumers,
+                            &BackupRestorer::RestoreKeys, &BackupRestorer::RestoreAccess, &BackupRestorer::PromoteCopies}) {
+      if (options_.dry_run && step == &BackupRestorer::CreateCopies) return Preview();
       Error error = observer_.CheckInterrupt();
       if (error.ok()) error = (this->*step)();
       if (error.ok()) continue;
@@ -81,27 +85,6 @@ class BackupRestorer {
     return {};
   }
 
-  Result<std::string> ChooseBackup() const {
-    if (!options_.backup_id.empty()) return options_.backup_id;
-    const Result<BackupCatalog> catalog = ReadBackupCatalog(store_);
-    if (!catalog.ok()) return catalog.error();
-    std::vector<const BackupSummary*> candidates;
-    for (const BackupSummary& summary : catalog->backups) {
-      if (!FindUnmatchedPattern(options_.topics, summary.topics).empty()) continue;
-      if (IsBeingRestored(summary)) return summary.id;
-      candidates.push_back(&summary);
-    }
-    // It may be the newest one. Falling back to an older backup is the operator's decision.
-    if (!catalog->damaged.empty()) return catalog->damaged.front().error.Prefixed("choose a backup with --backup");
-    if (catalog->backups.empty()) return BackupNotFound("this place has no backup");
-    if (candidates.empty())
-      return BackupNotFound("no backup has a topic for each pattern of --topics; `flotilla backup list -o wide` shows the topics");
-    for (const BackupSummary* summary : candidates) {
-      if (options_.until_time_ms != 0 && summary->start_time_ms > options_.until_time_ms) return summary->id;
-    }
-    return candidates.back()->id;
-  }
-
   bool IsBeingRestored(const BackupSummary& summary) const {
     return std::any_of(summary.topics.begin(), summary.topics.end(), [&](const TopicKey& key) {
       const auto found = existing_.find(TargetName(key.name));
@@ -112,7 +95,7 @@ class BackupRestorer {
 
   // Leaves in the manifest only what is to be restored.
   Error ReadBackup() {
-    const Result<std::string> id = ChooseBackup();
+    const Result<std::string> id = ChooseBackup(store_, options_, std::bind_front(&BackupRestorer::IsBeingRestored, this));
     if (!id.ok()) return id.error();
     Result<Manifest> manifest = ReadManifest(store_, *id);
     if (!manifest.ok()) return manifest.error();
@@ -122,6 +105,7 @@ class BackupRestorer {
       return BackupNotFound("no topic of backup " + *id + " matches '" + pattern + "'");
     }
     if (options_.access && manifest_.access().empty()) return BackupNotFound("backup " + *id + " was created without --access");
+    if (Error error = options_.until_time_ms == 0 ? Error() : CheckCoversTime(); !error.ok()) return error;
     google::protobuf::RepeatedPtrField<backup::v1::Topic> all;
     all.Swap(manifest_.mutable_topics());
     for (backup::v1::Topic& topic : all) {
@@ -143,7 +127,18 @@ class BackupRestorer {
     return {};
   }
 
-  // A backup that started after a mistaken trim, or after the topic was recreated, lacks the records that the operator wants.
+  // A backup that the operator has named is restored as it is.
+  Error CheckCoversTime() const {
+    const Result<std::string> lack = DescribeLackAtTime(store_, manifest_, options_.topics, options_.until_time_ms);
+    if (!lack.ok() || lack->empty()) return lack.error();
+    if (!options_.backup_id.empty() || IsBeingRestored(SummarizeBackup(manifest_))) {
+      observer_.on_notice("warning: " + *lack);
+      return {};
+    }
+    return BackupError(client::ErrorCode::kFailedPrecondition, "BACKUP_INCOMPLETE",
+                       "nothing was restored, because " + *lack + "; name the backup to restore with --backup");
+  }
+
   void WarnOfEmptyTopics() const {
     const auto is_empty = [](const backup::v1::Partition& partition) { return partition.blocks().empty(); };
     for (const backup::v1::Topic& topic : manifest_.topics()) {
@@ -151,6 +146,19 @@ class BackupRestorer {
       observer_.on_notice("warning: backup " + manifest_.id() + " has no record of topic " + topic.name() +
                           " up to that time; an older backup (--backup) may have some");
     }
+  }
+
+  // A subscription by prefix would get all records of the new topic, which it has processed under the old name.
+  Error CheckSubscribers() {
+    if (options_.new_name.empty() || options_.new_name == topics_.front().stored->name() || topics_.front().topic) return {};
+    const Result<std::vector<std::string>> subscribers = sink_.ListSubscribers(options_.new_name);
+    if (!subscribers.ok()) return subscribers.error();
+    const Result<std::vector<std::string>> of_origin = sink_.ListSubscribers(topics_.front().stored->name());
+    if (!of_origin.ok()) return of_origin.error();
+    const auto both = std::ranges::find_first_of(*subscribers, *of_origin);
+    if (both == subscribers->end()) return {};
+    return RestoreConflict("nothing was restored, because " + *both + " subscribes to " + options_.new_name +
+                           " too, and would process its records again; give --as a name outside that subscription");
   }
 
   Error CheckNames() {
@@ -208,12 +216,9 @@ class BackupRestorer {
                                         .promoted = restore.topic && !restore.is_copy()};
       has_dead_letter_topic = has_dead_letter_topic || restore.stored->config().contains(kDeadLettersOfConfig);
     }
-    BlockReader blocks(store_, manifest_);
-    for (const BlockRef& block : manifest_.queues()) {
-      v1::QueueState state;
-      if (Error error = blocks.Read(block, &state); !error.ok()) return error.Prefixed("nothing was restored");
-      if (std::optional<SelectedQueue> selected = SelectQueueState(state, copied)) queues_.push_back(std::move(*selected));
-    }
+    auto queues = ReadStoredQueues(store_, manifest_, copied, options_.new_name.empty() ? TopicScope(options_.topics) : TopicScope());
+    if (!queues.ok()) return queues.error().Prefixed("nothing was restored");
+    queues_ = std::move(*queues);
     if (queues_.empty() && !has_dead_letter_topic) return {};
     Error supported = sink_.CheckQueuesSupported();
     if (supported.reason() != "UNSUPPORTED") return supported;
@@ -231,6 +236,7 @@ class BackupRestorer {
     origin->set_until_time_ms(options_.until_time_ms);
     info.set_start_time_ms(clock_.WallMillis());
     for (const backup::v1::Partition& partition : stored.partitions()) info.add_start_offsets(partition.start_offset());
+    for (const v1::CopyHole& hole : stored.copy_holes()) AddHole(hole, &info);
     for (const v1::CopyHole& hole : stored.holes()) AddHole(hole, &info);
     for (const auto& [setting, value] : RetentionLimits(stored)) (*info.mutable_suspended_config())[setting] = value;
     return info;
@@ -283,50 +289,40 @@ class BackupRestorer {
   }
 
   // All offsets of the backup, not only those of the records that this run has added.
-  Error CommitOffsets() {
-    GroupOffsets groups;
+  ConsumerRestore Consumers() const {
+    ConsumerRestore consumers{.queues = queues_};
     for (const TopicRestore& restore : topics_) {
-      if (!options_.offsets || !restore.is_copy()) continue;
-      for (const backup::v1::CommittedOffset& offset : restore.stored->offsets()) {
-        groups[offset.group()].push_back({.topic = restore.name,
-                                          .partition = offset.partition(),
-                                          .offset = std::min(offset.offset(), restore.stored->partitions(offset.partition()).end_offset()),
-                                          .metadata = offset.metadata()});
-      }
+      if (!options_.offsets || (restore.topic && !restore.is_copy())) continue;
+      AddStoredOffsets(*restore.stored, restore.name, RestoredEndOffsets(*restore.stored), &consumers.groups);
     }
-    std::string active;
-    for (const auto& [group, offsets] : groups) {
-      const Error error = sink_.CommitOffsets(group, offsets);
-      if (error.ok()) {
-        report_.groups.push_back(group);
-      } else if (error.reason() == "CONSUMER_GROUP_ACTIVE") {
-        active += (active.empty() ? "" : ", ") + group;
-      } else {
-        return error.Prefixed("cannot commit the offsets of group " + group);
-      }
-    }
-    if (active.empty()) return {};
-    return BackupError(client::ErrorCode::kFailedPrecondition, "CONSUMER_GROUP_ACTIVE",
-                       "the offsets of groups with members cannot be restored: " + active + "; stop their consumers, or add --no-offsets");
+    return consumers;
   }
 
-  Error ImportQueues() {
-    std::string active;
-    for (const SelectedQueue& queue : queues_) {
-      const std::string& name = queue.state.queue();
-      const Error error = sink_.ImportQueue(queue.state);
-      if (error.ok()) {
-        report_.queues.push_back(name);
-        for (const std::string& warning : queue.warnings) observer_.on_notice(warning);
-      } else if (error.reason() == "QUEUE_ACTIVE") {
-        active += (active.empty() ? "" : ", ") + name;
-      } else {
-        return error.Prefixed("cannot restore queue " + name);
-      }
+  Error RestoreConsumers() {
+    const ConsumerRestore consumers = Consumers();
+    ReportConsumers(consumers, &report_);
+    return ApplyConsumers(sink_, consumers, ConsumerTarget::kCopies, observer_);
+  }
+
+  Result<RestoreReport> Preview() {
+    for (const TopicRestore& restore : topics_) {
+      const bool promoted = restore.topic && restore.promoted();
+      report_.topics.push_back({.name = restore.name, .end_offsets = RestoredEndOffsets(*restore.stored), .already_restored = promoted});
+      if (!promoted) report_.topics.back().suspended_config = RetentionLimitsAtRisk(*restore.stored, clock_.WallMillis());
     }
-    if (active.empty()) return {};
-    return BackupError(client::ErrorCode::kFailedPrecondition, "QUEUE_ACTIVE",
-                       "queues with workers cannot be restored: " + active + "; stop their workers, or add --no-offsets");
+    ReportConsumers(Consumers(), &report_);
+    for (const auto step : {&BackupRestorer::RestoreKeys, &BackupRestorer::RestoreAccess}) {
+      if (Error error = (this->*step)(); !error.ok()) return error;
+    }
+    return report_;
+  }
+
+  // Returns false if the key exists.
+  Result<bool> RestoreKey(const v1::KeyValue& key) {
+    if (!options_.dry_run) return sink_.PutKey(key.key(), key.value(), /*overwrite=*/false);
+    const Result<std::optional<std::string>> existing = sink_.GetKey(key.key());
+    if (!existing.ok()) return existing.error();
+    return !existing->has_value();
   }
 
   Error RestoreKeys() {
@@ -336,7 +332,7 @@ class BackupRestorer {
       if (Error error = blocks.Read(block, &keys); !error.ok()) return error;
       for (const v1::KeyValue& key : keys.keys()) {
         if (Error error = observer_.CheckInterrupt(); !error.ok()) return error;
-        const Result<bool> written = sink_.PutKey(key.key(), key.value(), /*overwrite=*/false);
+        const Result<bool> written = RestoreKey(key);
         if (!written.ok()) return written.error().Prefixed("cannot restore key " + key.key());
         ++(*written ? report_.keys_restored : report_.keys_kept);
       }
@@ -349,12 +345,21 @@ class BackupRestorer {
     v1::ImportAccessRequest request;
     request.set_origin_cluster_id(manifest_.cluster_id());
     request.set_keep_existing(true);
+    std::vector<std::string> rules;
     for (const BlockRef& block : manifest_.access()) {
       backup::v1::Access subjects;
       if (Error error = blocks.Read(block, &subjects); !error.ok()) return error;
       request.mutable_subjects()->MergeFrom(subjects.subjects());
+      rules.insert(rules.end(), subjects.certificate_rules().begin(), subjects.certificate_rules().end());
     }
     if (request.subjects().empty()) return {};
+    if (options_.dry_run) {
+      for (const v1::ExportedSubject& subject : request.subjects()) report_.subjects_restored.push_back(subject.subject());
+      return {};
+    }
+    const Result<std::vector<std::string>> added = sink_.AddCertificateRules(rules);
+    if (!added.ok()) return added.error().Prefixed("cannot restore certificate rules");
+    report_.certificate_rules = *added;
     const Result<v1::ImportAccessResponse> response = sink_.ImportAccess(request);
     if (!response.ok()) return response.error().Prefixed("cannot restore users and grants");
     report_.subjects_restored.assign(response->changed_subjects().begin(), response->changed_subjects().end());
@@ -388,6 +393,11 @@ class BackupRestorer {
     const std::map<std::string, std::string> suspended = RetentionLimitsAtRisk(*restore.stored, clock_.WallMillis());
     topic = sink_.Follow(*topic, RestoredTopicLike(restore, suspended));
     if (!topic.ok()) return topic.error();
+    std::vector<std::string> inherited(restore.stored->inherited_config().begin(), restore.stored->inherited_config().end());
+    std::erase_if(inherited, [&suspended](const std::string& name) { return suspended.contains(name); });
+    if (const Error error = sink_.InheritSettings(*topic, inherited); !error.ok()) {
+      observer_.on_notice("warning: topic " + restore.name + " keeps inherited settings as its own: " + std::string(error.message()));
+    }
 
     v1::CopyInfo info = topic->copy();
     info.clear_suspended_config();

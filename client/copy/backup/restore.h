@@ -25,6 +25,7 @@ struct RestoreOptions {
   bool access = false;
   int32_t replication_factor = 0;  // 0: as in the backup
   BackupLimits limits = {};
+  bool dry_run = false;  // checks everything that needs no change, and reports what it would restore
 };
 
 struct RestoredTopic {
@@ -44,10 +45,12 @@ struct RestoreReport {
   int64_t keys_restored = 0;
   int64_t keys_kept = 0;  // they existed
   std::vector<std::string> subjects_restored = {};
-  std::vector<std::string> subjects_kept = {};  // they existed, and differ from the backup
+  std::vector<std::string> subjects_kept = {};      // they existed, and differ from the backup
+  std::vector<std::string> certificate_rules = {};  // that were added
 };
 
 // Changes nothing if a topic exists that is not this restore's (RESTORE_CONFLICT), or if a needed file is missing (BACKUP_DAMAGED).
+// The same if the backup lacks records from before `until_time_ms`, unless `backup_id` names it (BACKUP_INCOMPLETE).
 Result<RestoreReport> RestoreBackup(ObjectStore& store, Sink& sink, const Clock& clock, const RestoreOptions& options,
                                     const BackupObserver& observer);
 

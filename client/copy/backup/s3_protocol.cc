@@ -9,6 +9,7 @@
 
 #include "client/copy/backup/errors.h"
 #include "client/copy/backup/format.h"
+#include "storage/base/base64.h"
 #include "storage/tls/digests.h"
 
 namespace flotilla::copy {
@@ -157,11 +158,14 @@ std::vector<std::string> S3SignedHeaders(const S3Options& options, const S3Messa
   const size_t path = url.find('/');
   const size_t query = std::min(url.find('?'), url.size());
   const std::string time = S3Timestamp(message.time_ms);
-  const std::string body_hash = LowerHex(tls::Sha256(message.body));
+  const std::string body_digest = tls::Sha256(message.body);
+  const std::string body_hash = LowerHex(body_digest);
 
   // Sorted by name.
   std::vector<std::pair<std::string, std::string>> fields = {
       {"host", url.substr(0, path)}, {"x-amz-content-sha256", body_hash}, {"x-amz-date", time}};
+  // A bucket with Object Lock requires a checksum.
+  if (message.method == "PUT") fields.emplace(fields.begin() + 1, "x-amz-checksum-sha256", ToBase64(body_digest));
   if (!options.session_token.empty()) fields.emplace_back("x-amz-security-token", options.session_token);
 
   std::vector<std::string> headers;

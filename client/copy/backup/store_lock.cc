@@ -60,7 +60,8 @@ Error StoreLock::Renew() {
 Error StoreLock::WriteLockFile() {
   const int64_t now_ms = clock_.WallMillis();
   std::string name = kLockFolder + StoreLockCommand(kind_) + "-" + LowerHex(tls::SecretBytes(8)) + ".lock";
-  if (Error error = store_.Put(name, Bytes::Static("lock\n")); !error.ok()) return error;
+  // An empty file needs no block, so a full disk can be pruned.
+  if (Error error = store_.Put(name, Bytes()); !error.ok()) return error;
   if (!previous_name_.empty()) std::ignore = store_.Delete(previous_name_);
   previous_name_ = std::exchange(name_, std::move(name));
   written_ms_ = now_ms;

@@ -267,13 +267,18 @@ int64_t LagMillis(const LagInput& input) {
 }
 
 AccessChanges PlanAccess(const std::string& source_cluster_id, const std::vector<v1::ExportedSubject>& at_source,
-                         const std::vector<v1::ExportedSubject>& at_sink) {
+                         const std::vector<v1::ExportedSubject>& at_sink, const std::vector<std::string>& sink_administrators) {
   AccessChanges changes;
   changes.request.set_origin_cluster_id(source_cluster_id);
+  std::set<std::string> own_administrators(sink_administrators.begin(), sink_administrators.end());
+  for (const v1::ExportedSubject& subject : at_sink) {
+    if (!subject.origin_cluster_id().empty()) own_administrators.erase(subject.subject());
+  }
   std::set<std::string> names;
   for (const v1::ExportedSubject& subject : at_source) {
     names.insert(subject.subject());
-    *changes.request.add_subjects() = subject;
+    if (own_administrators.contains(subject.subject())) changes.kept_administrators.push_back(subject.subject());
+    else *changes.request.add_subjects() = subject;
   }
   for (const v1::ExportedSubject& subject : at_sink) {
     if (names.contains(subject.subject())) continue;

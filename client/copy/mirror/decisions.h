@@ -112,8 +112,10 @@ int64_t LagMillis(const LagInput& input);
 struct AccessChanges {
   v1::ImportAccessRequest request;
   std::vector<std::string> only_at_sink;  // they stay, because they did not come from this source
+  // The sink's own administrators, whose names the source has too. They are not replaced, so that their keys keep working.
+  std::vector<std::string> kept_administrators;
 };
 AccessChanges PlanAccess(const std::string& source_cluster_id, const std::vector<v1::ExportedSubject>& at_source,
-                         const std::vector<v1::ExportedSubject>& at_sink);
+                         const std::vector<v1::ExportedSubject>& at_sink, const std::vector<std::string>& sink_administrators);
 
 }  // namespace flotilla::copy

@@ -14,6 +14,8 @@ constexpr Duration kCatchUpRoundPause = std::chrono::milliseconds(100);
 // Each report is a replicated write. An unchanged one is repeated less often the more topics there are.
 constexpr Duration kReportPausePerTopic = std::chrono::milliseconds(20);
 constexpr Duration kReportPauseMax = std::chrono::seconds(30);
+// An open transaction that holds back the committed offsets for longer is reported.
+constexpr int64_t kTransactionReportedAfterMs = 10'000;
 
 template <typename Names>
 std::string MirrorNameList(const Names& names) {
@@ -47,7 +49,11 @@ std::string SkippedConsumersText(const MirrorState& state) {
   return text + (text.empty() ? "" : "; ") + "skipped for queues with workers at the destination: " + MirrorNameList(state.active_queues);
 }
 
-Error SkippedConsumersRefusal(const MirrorState& state) {
+Error IncompleteCopyRefusal(const MirrorState& state) {
+  if (!state.diverging_topics.empty()) {
+    return MirrorRefusal("TOPIC_DIVERGED",
+                         "these topics are promoted, and take writes at the source too: " + MirrorNameList(state.diverging_topics));
+  }
   if (!state.active_groups.empty()) return ActiveGroupsRefusal(state.active_groups);
   return state.active_queues.empty() ? Error() : ActiveQueuesRefusal(state.active_queues);
 }
@@ -66,6 +72,7 @@ Mirror::Mirror(const Link& link, MirrorOptions options)
       reader_(link.source.NewReader()),
       writer_(link.sink_site.sink().NewWriter()),
       engine_(*reader_, *writer_, link.host.clock, {.bytes_per_second = options_.bytes_per_second}),
+      queues_(options_.topics),
       engine_thread_([this] {
         while (!stopping_) engine_.Step();
       }) {}
@@ -156,7 +163,13 @@ Error Mirror::FollowTopics() {
     entry.sink = topic;
     if (!OpenCopier(entry).ok()) continue;
     entry.copier->StopJobs();
-    SetState(name, entry, mirror::v1::COPY_STATE_SOURCE_DELETED, "the source topic was deleted; the copy stays");
+    const auto hidden = listed->hidden.find(name);
+    if (hidden == listed->hidden.end()) {
+      SetState(name, entry, mirror::v1::COPY_STATE_SOURCE_DELETED, "the source topic was deleted; the copy stays");
+      continue;
+    }
+    SetState(name, entry, mirror::v1::COPY_STATE_FAILING, std::string(hidden->second.message()));
+    if (state_.error.ok()) state_.error = hidden->second.Prefixed("topic " + name);
   }
   std::erase_if(entries_, [&names](const auto& entry) { return !names.contains(entry.first); });
   source_topics_ = std::move(keys);
@@ -180,7 +193,11 @@ Error Mirror::FollowTopic(const TopicPair& pair, Entry& entry) {
     case TopicAction::kRecreated: return CopyTopic(pair, entry);
     case TopicAction::kFailback: return TryFailback(pair, entry);
     case TopicAction::kPromoting: SetState(name, entry, mirror::v1::COPY_STATE_PROMOTING, ""); break;
-    case TopicAction::kPromoted: SetState(name, entry, mirror::v1::COPY_STATE_PROMOTED, ""); break;
+    case TopicAction::kPromoted: {
+      const Result<std::string> writes = DescribeWritesAtSource(link_, pair);
+      SetState(name, entry, mirror::v1::COPY_STATE_PROMOTED, writes.ok() ? *writes : std::string(writes.error().message()));
+      break;
+    }
     case TopicAction::kReverse: SetState(name, entry, mirror::v1::COPY_STATE_UNSPECIFIED, ""); break;
     case TopicAction::kConflict: SetState(name, entry, mirror::v1::COPY_STATE_STOPPED, ConflictText(*pair.sink)); break;
   }
@@ -259,6 +276,7 @@ Error Mirror::FollowOffsets(std::optional<ConsumerStates> read, int64_t read_tim
     WarnOfUnmatchedPattern(options_.groups, names, "group with committed offsets, and no queue, in these topics", &unmatched_groups_);
   }
   CopyPositions positions;
+  std::vector<TopicKey> copies;
   for (const auto& [name, entry] : entries_) {
     const bool stopped = entry.state == mirror::v1::COPY_STATE_STOPPED;
     if (!stopped && entry.state != mirror::v1::COPY_STATE_COPYING && entry.state != mirror::v1::COPY_STATE_FAILING) continue;
@@ -268,14 +286,18 @@ Error Mirror::FollowOffsets(std::optional<ConsumerStates> read, int64_t read_tim
       return {};
     }
     positions[name] = *position;
+    copies.push_back(KeyOf(entry.copier->topic()));
   }
   if (read) TakeSnapshot(std::move(*read), read_time_ms, positions);
   Sink& sink = link_.sink_site.sink();
-  const auto result = offsets_.CommitIfReached(positions, [&sink](const std::string& group, const std::vector<CommittedOffset>& changed) {
-    return sink.CommitOffsets(group, changed);
-  });
-  if (!result) return {};
-  Error queue_error = ImportQueues(positions);
+  const auto read_held = [&] { return link_.sink_site.source().ListGroupOffsets(options_.groups, copies); };
+  const auto result = offsets_.CommitIfReached(positions, read_held, std::bind_front(&Sink::CommitOffsets, &sink));
+  if (!result) {
+    const std::string topic = offsets_.FindTopicWithOpenTransaction(positions, read_time_ms - kTransactionReportedAfterMs);
+    if (!topic.empty()) LogChange("committed offsets", "held back by an open transaction in topic " + topic, &offsets_problem_);
+    return {};
+  }
+  Error queue_error = ImportQueues(positions, copies);
   if (!result->error.ok()) return result->error;
   if (!queue_error.ok()) return queue_error;
   state_.offsets_time_ms = result->read_time_ms;
@@ -292,10 +314,10 @@ void Mirror::TakeSnapshot(ConsumerStates read, int64_t read_time_ms, const CopyP
   queues_.TakeSnapshot(std::move(read.queues), positions);
 }
 
-Error Mirror::ImportQueues(const CopyPositions& positions) {
-  Sink& sink = link_.sink_site.sink();
-  const QueueImportResult result =
-      queues_.ImportSnapshot(positions, [&sink](const v1::QueueState& state) { return sink.ImportQueue(state); });
+Error Mirror::ImportQueues(const CopyPositions& positions, const std::vector<TopicKey>& copies) {
+  const Result<QueueStates> held = queues_.has_states() ? link_.sink_site.source().ExportQueues(options_.groups, copies) : QueueStates();
+  if (!held.ok()) return held.error().Prefixed("destination");
+  const QueueImportResult result = queues_.ImportSnapshot(positions, *held, std::bind_front(&Sink::ImportQueue, &link_.sink_site.sink()));
   for (const std::string& warning : result.warnings) {
     if (!queue_warnings_.contains(warning)) link_.host.log(warning);
   }
@@ -307,15 +329,19 @@ Error Mirror::ImportQueues(const CopyPositions& positions) {
 Error Mirror::FollowAccess() {
   const auto at_source = link_.source.ExportAccess(access_fingerprint_);
   if (!at_source.ok()) return at_source.error().Prefixed("exporting users from the source");
+  const auto rules = link_.sink_site.sink().AddCertificateRules(at_source->certificate_rules);
+  if (!rules.ok()) return rules.error().Prefixed("adding certificate rules");
+  if (!rules->empty()) link_.host.log("added certificate rules=" + MirrorNameList(*rules));
   if (at_source->fingerprint == access_fingerprint_) return {};
   const auto at_sink = link_.sink_site.source().ExportAccess("");
   if (!at_sink.ok()) return at_sink.error().Prefixed("listing the users of the destination");
-  const AccessChanges changes = PlanAccess(source_cluster_id_, at_source->subjects, at_sink->subjects);
+  const AccessChanges changes = PlanAccess(source_cluster_id_, at_source->subjects, at_sink->subjects, at_sink->administrators);
   const auto imported = link_.sink_site.sink().ImportAccess(changes.request);
   if (!imported.ok()) return imported.error().Prefixed("importing users");
   access_fingerprint_ = at_source->fingerprint;
   link_.host.log("copied access changed=" + MirrorNameList(imported->changed_subjects()) + " skipped=" +
-                 MirrorNameList(imported->skipped_subjects()) + " only_at_destination=" + MirrorNameList(changes.only_at_sink));
+                 MirrorNameList(imported->skipped_subjects()) + " only_at_destination=" + MirrorNameList(changes.only_at_sink) +
+                 " kept_administrators=" + MirrorNameList(changes.kept_administrators));
   return {};
 }
 
@@ -324,13 +350,19 @@ Error Mirror::Report(bool current, bool all) {
   const Duration pause = std::min<Duration>(kReportPauseMax, kReportPausePerTopic * static_cast<int64_t>(entries_.size()));
   Error error;
   state_.topics.clear();
+  state_.diverging_topics.clear();
   for (auto& [name, entry] : entries_) {
     if (entry.state == mirror::v1::COPY_STATE_UNSPECIFIED) continue;
     CopyStatus& status = state_.topics.emplace_back();
     status.set_topic(name);
     status.set_state(entry.state);
     status.set_problem(entry.problem);
-    if (entry.state == mirror::v1::COPY_STATE_PROMOTING || entry.state == mirror::v1::COPY_STATE_PROMOTED) continue;
+    const bool promoted = entry.state == mirror::v1::COPY_STATE_PROMOTED;
+    if (promoted && !entry.problem.empty()) state_.diverging_topics.push_back(name);
+    // A promoted topic gets a report only while it has a problem, and one more afterwards.
+    const bool settled = promoted && entry.problem.empty() && !std::exchange(entry.reported_promoted_problem, false);
+    if (promoted && !entry.problem.empty()) entry.reported_promoted_problem = true;
+    if (entry.state == mirror::v1::COPY_STATE_PROMOTING || settled) continue;
     if (entry.copier) entry.copier->Describe(current, &status);
     if (entry.state == mirror::v1::COPY_STATE_SOURCE_DELETED) status.clear_lag_ms();
     TopicStatus& report = *status.mutable_report();
@@ -382,7 +414,7 @@ Error Mirror::CatchUp(Duration timeout, const Observer& observe) {
     }
     if (state_.error.ok() && (stopped.empty() ? state_.offsets_time_ms != 0 : caught_up)) {
       if (Error error = Report(/*current=*/true, /*all=*/true); !error.ok()) return error;
-      if (stopped.empty()) return SkippedConsumersRefusal(state_);
+      if (stopped.empty()) return IncompleteCopyRefusal(state_);
       return MirrorRefusal("MIRROR_STOPPED", "these topics are stopped, and hold back all committed offsets: " + MirrorNameList(stopped));
     }
     const MonotonicTime now = link_.host.clock.Now();

@@ -44,6 +44,8 @@ struct MirrorState {
   std::vector<std::string> active_groups;
   // Queues that were skipped then, because they have workers there.
   std::vector<std::string> active_queues;
+  // Promoted topics whose source takes writes too.
+  std::vector<std::string> diverging_topics;
   // The first error of the round, in any part.
   Error error;
   // Whether any round has reached both clusters.
@@ -65,7 +67,7 @@ class Mirror {
 
   const MirrorState& Round();
   // Runs rounds until the sink has the records and the committed offsets that the source had at the call. Fails if errors have prevented
-  // all progress for `timeout`. MIRROR_STOPPED, CONSUMER_GROUP_ACTIVE or QUEUE_ACTIVE, once everything else has caught up.
+  // all progress for `timeout`. Once everything else has caught up: MIRROR_STOPPED, CONSUMER_GROUP_ACTIVE, QUEUE_ACTIVE, TOPIC_DIVERGED.
   Error CatchUp(Duration timeout, const Observer& observe);
   const MirrorState& state() const { return state_; }
 
@@ -80,6 +82,7 @@ class Mirror {
     // Of the last report that was stored.
     std::optional<MonotonicTime> reported_at;
     std::string reported_problems;
+    bool reported_promoted_problem = false;
   };
 
   // How far the source's groups and queues have come.
@@ -98,7 +101,7 @@ class Mirror {
   void SetState(const std::string& name, Entry& entry, CopyState state, const std::string& problem) const;
   Error FollowOffsets(std::optional<ConsumerStates> read, int64_t read_time_ms);
   void TakeSnapshot(ConsumerStates read, int64_t read_time_ms, const CopyPositions& positions);
-  Error ImportQueues(const CopyPositions& positions);
+  Error ImportQueues(const CopyPositions& positions, const std::vector<TopicKey>& copies);
   Error FollowAccess();
   Error Report(bool current, bool all);
   void LogChange(const std::string& subject, const std::string& problem, std::string* logged) const;

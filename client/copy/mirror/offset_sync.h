@@ -22,6 +22,7 @@ struct CopyPosition {
   std::string incarnation;
   ByPartition ends;
   ByPartition source_ends;
+  ByPartition source_stable_ends = {};  // the last stable offsets
 };
 // By topic name.
 using CopyPositions = std::map<std::string, CopyPosition>;
@@ -35,12 +36,16 @@ struct OffsetCommitResult {
 class OffsetSync {
  public:
   using Commit = std::function<Error(const std::string& group, const std::vector<CommittedOffset>& offsets)>;
+  using ReadHeld = std::function<Result<GroupOffsets>()>;
 
   bool has_snapshot() const { return snapshot_.has_value(); }
   // `positions` has all copied topics, and was read after `offsets`.
   void TakeSnapshot(GroupOffsets offsets, int64_t read_time_ms, CopyPositions positions);
-  // Commits what has changed, if the copies have reached the snapshot. Topics that are not copied any more are left out.
-  std::optional<OffsetCommitResult> CommitIfReached(const CopyPositions& positions, const Commit& commit);
+  // Commits what differs from the offsets that the sink holds, if the copies have reached the snapshot. In a topic that a group reads at
+  // the source, it also deletes the offsets that the group has only at the sink. Topics that are not copied any more are left out.
+  std::optional<OffsetCommitResult> CommitIfReached(const CopyPositions& positions, const ReadHeld& read_held, const Commit& commit);
+  // A topic in which an open transaction keeps a snapshot from before `read_before_ms` from being reached. Empty: there is none.
+  std::string FindTopicWithOpenTransaction(const CopyPositions& positions, int64_t read_before_ms) const;
 
  private:
   struct Snapshot {
@@ -48,11 +53,8 @@ class OffsetSync {
     int64_t read_time_ms;
     CopyPositions positions;
   };
-  // By incarnation and partition.
-  using Committed = std::map<std::pair<std::string, int32_t>, CommittedOffset>;
 
   std::optional<Snapshot> snapshot_;
-  std::map<std::string, Committed> committed_;  // by group
 };
 
 }  // namespace flotilla::copy

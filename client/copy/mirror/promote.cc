@@ -10,6 +10,7 @@
 #include "client/copy/flotilla_calls.h"
 #include "client/copy/flotilla_queues.h"
 #include "client/copy/holes.h"
+#include "client/copy/mirror/needed_grants.h"
 #include "client/copy/patterns.h"
 #include "client/copy/queue_state.h"
 
@@ -24,7 +25,8 @@ struct Promotion {
   // The source's end offsets: final if `complete`, else the last that are known.
   ByPartition source_ends = {};
   bool complete = false;
-  ByPartition ends = {};  // of the copy, once it is read-only
+  std::vector<std::string> inherited_config = {};  // at the source
+  ByPartition ends = {};                           // of the copy, once it is read-only
 };
 
 Error NothingToPromote() {
@@ -137,13 +139,11 @@ Error CheckPromotable(const Link& link, const TopicPair& pair, TopicAction actio
 }
 
 // For a topic that is promoted already, perhaps without its source.
-Error CheckSourceRefusesWrites(const TopicPair& pair) {
-  if (!pair.source_details) return {};
-  const v1::TopicMode mode = pair.source_details->mode();  // UNSPECIFIED is writable: the mode was never set
-  if (mode == v1::TOPIC_MODE_READ_ONLY || mode == v1::TOPIC_MODE_COPY) return {};
+Error CheckSourceRefusesWrites(const Link& link, const TopicPair& pair) {
+  const Result<std::string> writes = DescribeWritesAtSource(link, pair);
+  if (!writes.ok() || writes->empty()) return writes.error();
   return MirrorRefusal("TOPIC_DIVERGED",
-                       "topic " + pair.source.key.name + " was promoted earlier, and is writable at both clusters; " +
-                           "run `flotilla mirror resolve --failback` with --from and --to swapped, or leave the topic out of --topics");
+                       "topic " + pair.source.key.name + " was promoted earlier, and " + *writes + ", or leave the topic out of --topics");
 }
 
 // All copies are read-only before the first is writable, so a failed check promotes none.
@@ -176,14 +176,11 @@ Result<GroupOffsets> SourceGroupOffsets(const Link& link, const std::vector<Topi
 }
 
 // A member that joins later fails the promotion when the offsets are committed, before any copy is writable.
-Error CheckGroupsAreEmpty(const Link& link, const std::vector<TopicPair>& pairs, const std::vector<std::string>& group_patterns) {
-  auto active = link.sink_site.GroupsWithMembers();
+Error CheckGroupsAreEmpty(Site& site, const GroupOffsets& groups) {
+  auto active = ListGroupsWithMembers(site.connection());
   if (!active.ok()) return active.error().Prefixed("destination");
-  if (active->empty()) return {};
-  const auto groups = SourceGroupOffsets(link, pairs, group_patterns);
-  if (!groups.ok()) return groups.error();
-  std::erase_if(*active, [&groups](const std::string& group) { return !groups->contains(group); });
-  return active->empty() ? Error() : ActiveGroupsRefusal(*active).Prefixed("nothing was changed");
+  std::erase_if(*active, [&groups](const std::string& group) { return !groups.contains(group); });
+  return active->empty() ? Error() : ActiveGroupsRefusal(*active);
 }
 
 // A running mirror may have committed older offsets after DrainSource's. It cannot any more, because the copies are read-only.
@@ -217,22 +214,37 @@ Result<std::vector<SelectedQueue>> SourceQueues(const Link& link, const std::vec
   return queues;
 }
 
-// Returns the warnings, as lines that continue the confirmation. A worker that starts later fails the promotion at the import.
-Result<std::string> CheckQueuesCanBeImported(const Link& link, const std::vector<TopicPair>& pairs,
-                                             const std::vector<std::string>& patterns) {
-  const auto queues = SourceQueues(link, pairs, patterns);
-  if (!queues.ok()) return queues.error();
-  if (queues->empty()) return std::string();
-  if (Error error = link.sink_site.sink().CheckQueuesSupported(); !error.ok()) return error.Prefixed("nothing was changed");
+// A worker that starts later fails the promotion at the import.
+Error CheckQueuesAreIdle(Site& site, const std::vector<SelectedQueue>& queues) {
+  if (Error error = queues.empty() ? Error() : site.sink().CheckQueuesSupported(); !error.ok()) return error;
   std::vector<std::string> active;
-  std::string warnings;
-  for (const SelectedQueue& queue : *queues) {
-    const Result<bool> has_workers = QueueHasWorkers(link.sink_site.connection(), queue.state.queue());
+  for (const SelectedQueue& queue : queues) {
+    const Result<bool> has_workers = QueueHasWorkers(site.connection(), queue.state.queue());
     if (!has_workers.ok()) return has_workers.error().Prefixed("destination");
     if (*has_workers) active.push_back(queue.state.queue());
+  }
+  return active.empty() ? Error() : ActiveQueuesRefusal(active);
+}
+
+// What could fail the promotion after the source is read-only. Returns warnings, as lines that continue the confirmation.
+Result<std::string> CheckBeforeFreezing(const Link& link, const std::vector<TopicPair>& pairs, const PromoteOptions& options) {
+  const auto groups = SourceGroupOffsets(link, pairs, options.groups);
+  if (!groups.ok()) return groups.error();
+  const auto queues = SourceQueues(link, pairs, options.groups);
+  if (!queues.ok()) return queues.error();
+  if (Error error = link.sink_site.CheckGrants(GrantsAtSink(pairs, *groups, *queues)); !error.ok()) return error.Prefixed("destination");
+  if (link.source_site != nullptr) {
+    if (Error error = link.source_site->CheckGrants(GrantsAtSource(pairs)); !error.ok()) return error.Prefixed("source");
+  }
+  for (const TopicPair& pair : pairs) {  // every partition has a leader that takes this user's writes
+    if (const auto ends = link.sink_site.sink().Barrier(*pair.sink); !ends.ok()) return ends.error().Prefixed("destination");
+  }
+  if (Error error = CheckGroupsAreEmpty(link.sink_site, *groups); !error.ok()) return error;
+  if (Error error = CheckQueuesAreIdle(link.sink_site, *queues); !error.ok()) return error;
+  std::string warnings;
+  for (const SelectedQueue& queue : *queues) {
     for (const std::string& warning : queue.warnings) warnings += "\n" + warning;
   }
-  if (!active.empty()) return ActiveQueuesRefusal(active).Prefixed("nothing was changed");
   return warnings;
 }
 
@@ -256,6 +268,11 @@ Result<std::vector<CopyStatus>> MakeWritable(Site& site, const std::vector<Promo
     const auto missing = HolesBetween(v1::COPY_HOLE_KIND_NOT_COPIED, promotion.ends, promotion.source_ends, now_ms);
     Result<v1::Topic> writable = promotion.topic;
     if (!promotion.topic.copy().has_promotion()) {
+      // No value changes, so a failover does not depend on it.
+      if (const Error error = site.sink().InheritSettings(promotion.topic, promotion.inherited_config); !error.ok()) {
+        host.log("warning: topic " + promotion.topic.topic().name() +
+                 " keeps inherited settings as its own: " + std::string(error.message()));
+      }
       writable = site.SetMode(promotion.topic, v1::TOPIC_MODE_WRITABLE, [&](v1::CopyInfo* info) {
         for (const v1::CopyHole& hole : missing) AddHole(hole, info);
         MarkPromoted(promotion.ends, promotion.complete, now_ms, info);
@@ -299,7 +316,8 @@ Result<std::vector<Promotion>> DrainSource(const Link& link, const std::vector<T
       return MirrorRefusal("SOURCE_CHANGED",
                            "the source's topic " + names[i] + " still gets records; stop its producers, and run the command again");
     }
-    promotions.push_back({.topic = *pair->sink, .source_ends = (*ends)[i], .complete = true});
+    promotions.push_back(
+        {.topic = *pair->sink, .source_ends = (*ends)[i], .complete = true, .inherited_config = pair->source.inherited_config});
   }
   return promotions;
 }
@@ -347,6 +365,7 @@ Result<std::vector<ByPartition>> FreezeTopics(Site& site, std::vector<v1::Topic>
 Result<std::vector<CopyStatus>> PromoteWithSource(const Link& link, const PromoteOptions& options) {
   const auto listed = ListTopicPairs(link, options.topics);
   if (!listed.ok()) return listed.error();
+  if (!listed->hidden.empty()) return listed->hidden.begin()->second;
   if (!listed->without_source.empty()) {
     return MirrorRefusal("SOURCE_CHANGED", "the source's topic " + listed->without_source.front().topic().name() +
                                                " was deleted; promote its copy without --from, or delete the copy");
@@ -359,7 +378,7 @@ Result<std::vector<CopyStatus>> PromoteWithSource(const Link& link, const Promot
     copies.push_back(pair.source.key.name);
     const TopicAction action = DecideTopic(pair);
     if (action == TopicAction::kPromoted) {
-      if (Error error = CheckSourceRefusesWrites(pair); !error.ok()) return error;
+      if (Error error = CheckSourceRefusesWrites(link, pair); !error.ok()) return error;
       promotions.push_back({.topic = *pair.sink});
       continue;
     }
@@ -370,16 +389,17 @@ Result<std::vector<CopyStatus>> PromoteWithSource(const Link& link, const Promot
   if (listed->pairs.empty()) return NothingToPromote();
   WarnOfPatternWithoutCopy(options.topics, copies, link.host);
   if (!pairs.empty()) {
-    if (Error error = CheckGroupsAreEmpty(link, pairs, options.groups); !error.ok()) return error;
-    const auto warnings = CheckQueuesCanBeImported(link, pairs, options.groups);
-    if (!warnings.ok()) return warnings.error();
+    const auto warnings = CheckBeforeFreezing(link, pairs, options);
+    if (!warnings.ok()) return warnings.error().Prefixed("nothing was changed");
     const std::string at_source = link.source_site != nullptr ? "read-only at the source, and " : "";
     if (Error refused = options.confirm("makes " + names + " " + at_source + "writable at the destination" + *warnings); !refused.ok())
       return refused;
+    if (options.dry_run) return std::vector<CopyStatus>();
     const auto drained = DrainSource(link, pairs, options);
     if (!drained.ok()) return drained.error();
     promotions.insert(promotions.end(), drained->begin(), drained->end());
   }
+  if (options.dry_run) return std::vector<CopyStatus>();
   if (Error error = FreezeCopies(link.sink_site, promotions); !error.ok()) return error;
   if (Error error = CommitFinalGroupOffsets(link, pairs, options.groups); !error.ok()) return error;
   if (Error error = ImportFinalQueues(link, pairs, options.groups); !error.ok()) return error;
@@ -405,18 +425,25 @@ Result<std::vector<CopyStatus>> PromoteWithoutSource(Site& site, const PromoteOp
     // The report is advisory: a failover must not depend on it.
     const auto read = site.ReadReport(topic);
     const std::optional<TopicStatus> report = read.ok() ? *read : std::nullopt;
-    if (report) promotion.source_ends = ToVector(report->source_end_offsets());
+    if (report) {
+      promotion.source_ends = ToVector(report->source_end_offsets());
+      promotion.inherited_config.assign(report->inherited_config().begin(), report->inherited_config().end());
+    }
     const auto offsets = site.sink().ListOffsets(topic);
     if (!offsets.ok()) return offsets.error();
     losses += KnownLossText(topic, report, HighWatermarks(*offsets), host.clock.WallMillis());
   }
   if (promotions.empty()) return NothingToPromote();
   WarnOfPatternWithoutCopy(options.topics, copies, host);
+  std::vector<v1::Grant> grants;
+  for (const Promotion& promotion : promotions) AddGrantsToSetMode(promotion.topic.topic().name(), &grants);
+  if (Error error = site.CheckGrants(grants); !error.ok()) return error.Prefixed("nothing was changed");
   if (!losses.empty()) {
     Error refused = options.confirm("promotes without the source, which is not stopped from accepting writes" + losses +
                                     "\ntransactions may be torn: one partition may have a transaction's records while another lacks them");
     if (!refused.ok()) return refused;
   }
+  if (options.dry_run) return std::vector<CopyStatus>();
   if (Error error = FreezeCopies(site, promotions); !error.ok()) return error;
   return MakeWritable(site, promotions, host);
 }

@@ -31,6 +31,7 @@ struct PromoteOptions {
   TransactionWait transactions;
   Confirmation confirm;
   Mirror::Observer observe;
+  bool dry_run = false;  // returns no topic, after the checks and the confirmation
 };
 
 // A planned failover: stops writes at the source, and copies the last records, committed offsets and states of queues.

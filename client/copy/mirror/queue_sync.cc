@@ -1,9 +1,8 @@
 #include "client/copy/mirror/queue_sync.h"
 
+#include <algorithm>
 #include <optional>
 #include <utility>
-
-#include "client/copy/queue_state.h"
 
 namespace flotilla::copy {
 
@@ -12,7 +11,7 @@ void QueueSync::TakeSnapshot(QueueStates states, CopyPositions positions) {
   positions_ = std::move(positions);
 }
 
-QueueImportResult QueueSync::ImportSnapshot(const CopyPositions& positions, const Import& import_state) {
+QueueImportResult QueueSync::ImportSnapshot(const CopyPositions& positions, const QueueStates& held, const Import& import_state) {
   CopiedQueueTopics topics;
   for (const auto& [name, then] : positions_) {
     if (positions.contains(name)) topics[name] = {};
@@ -20,12 +19,16 @@ QueueImportResult QueueSync::ImportSnapshot(const CopyPositions& positions, cons
   QueueImportResult result;
   std::map<std::string, size_t> imported;
   for (const v1::QueueState& state : std::exchange(states_, {})) {
-    std::optional<SelectedQueue> selected = SelectQueueState(state, topics);
+    std::optional<SelectedQueue> selected = SelectQueueState(state, topics, scope_);
     if (!selected) continue;
     result.warnings.insert(result.warnings.end(), selected->warnings.begin(), selected->warnings.end());
     const size_t fingerprint = FingerprintOf(selected->state);
     const auto known = imported_.find(state.queue());
-    const Error error = known != imported_.end() && known->second == fingerprint ? Error() : import_state(selected->state);
+    const auto at_sink = std::ranges::find(held, state.queue(), &v1::QueueState::queue);
+    // Nothing shows whether a queue without topics is still a copy, so it is created and never replaced.
+    const bool unchanged = state.topics().empty() || (known != imported_.end() && known->second == fingerprint);
+    const bool current = unchanged && at_sink != held.end() && HasSameJobs(selected->state, *at_sink);
+    const Error error = current ? Error() : import_state(selected->state);
     if (error.ok()) imported[state.queue()] = fingerprint;
     else if (error.reason() == "QUEUE_ACTIVE") result.active_queues.push_back(state.queue());
     else if (result.error.ok()) result.error = error.Prefixed("queue " + state.queue());

@@ -6,9 +6,11 @@
 #include <functional>
 #include <map>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "client/copy/mirror/offset_sync.h"
+#include "client/copy/queue_state.h"
 #include "client/copy/source.h"
 
 namespace flotilla::copy {
@@ -23,16 +25,20 @@ class QueueSync {
  public:
   using Import = std::function<Error(const v1::QueueState& state)>;
 
+  explicit QueueSync(TopicScope scope = {}) : scope_(std::move(scope)) {}
+
+  bool has_states() const { return !states_.empty(); }
   // `positions` has all copied topics, and was read after `states`.
   void TakeSnapshot(QueueStates states, CopyPositions positions);
-  // Imports the states that have changed. Call it once OffsetSync has reached the same positions. Topics that are not copied any more are
-  // left out.
-  QueueImportResult ImportSnapshot(const CopyPositions& positions, const Import& import_state);
+  // Imports the states that have changed, or whose jobs differ from those that the sink holds. Call it once OffsetSync has reached the same
+  // positions. Topics that are not copied any more are left out.
+  QueueImportResult ImportSnapshot(const CopyPositions& positions, const QueueStates& held, const Import& import_state);
 
  private:
   // Covers the state, and the incarnations of the copies that it refers to.
   size_t FingerprintOf(const v1::QueueState& state) const;
 
+  const TopicScope scope_;
   QueueStates states_;
   CopyPositions positions_;
   std::map<std::string, size_t> imported_;  // fingerprints, by queue

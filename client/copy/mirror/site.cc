@@ -1,12 +1,12 @@
 #include "client/copy/mirror/site.h"
 
+#include <cctype>
 #include <map>
 #include <utility>
 
 #include "client/copy/clusters.h"
 #include "client/copy/flotilla_calls.h"
 #include "flotilla/v1/consume.pb.h"
-#include "flotilla/v1/group.pb.h"
 #include "flotilla/v1/transaction.pb.h"
 
 namespace flotilla::copy {
@@ -15,7 +15,16 @@ namespace {
 // A conflict takes a second mirror, or a command, that writes the same topic's CopyInfo at the same moment.
 constexpr int kSetModeAttemptsMax = 10;
 
-std::string ReportKey(const v1::Topic& topic) { return std::string(kMirrorRoot) + "/" + topic.topic().topic_id(); }
+constexpr char kCheckAccessMethod[] = "/flotilla.v1.SecurityService/CheckAccess";
+constexpr int32_t kOwnAccessCheckLevel = 9;
+
+// As `flotilla acl grant` takes it: "write topic:orders".
+std::string NeededGrantText(const v1::Grant& grant) {
+  std::string text = v1::Action_Name(grant.action()).substr(std::string_view("ACTION_").size()) + " " +
+                     v1::ResourceKind_Name(grant.kind()).substr(std::string_view("RESOURCE_KIND_").size());
+  for (char& letter : text) letter = static_cast<char>(std::tolower(static_cast<unsigned char>(letter)));
+  return text + ":" + grant.name() + (grant.prefix() ? "*" : "");
+}
 
 Result<std::map<std::string, v1::Topic>> SiteTopicsByName(Site& site, const std::vector<std::string>& patterns) {
   auto topics = site.sink().ListTopics(patterns);
@@ -26,6 +35,8 @@ Result<std::map<std::string, v1::Topic>> SiteTopicsByName(Site& site, const std:
 }
 
 }  // namespace
+
+std::string ReportKey(const v1::Topic& topic) { return std::string(kMirrorRoot) + "/" + topic.topic().topic_id(); }
 
 Site::Site(client::ClientOptions options)
     : client_(std::move(options)), source_(NewFlotillaSource(client_)), sink_(NewFlotillaSink(client_)) {}
@@ -109,15 +120,22 @@ Result<bool> Site::Abort(const v1::OpenTransaction& transaction) {
   return true;
 }
 
-Result<std::vector<std::string>> Site::GroupsWithMembers() {
-  v1::ListGroupsResponse response;
-  if (Error error = ReadAllPages(client_, "/flotilla.v1.GroupService/ListGroups", v1::ListGroupsRequest(), &response); !error.ok())
-    return error;
-  std::vector<std::string> names;
-  for (const v1::GroupSummary& group : response.groups()) {
-    if (group.members() > 0) names.push_back(group.group());
+Error Site::CheckGrants(const std::vector<v1::Grant>& needed) {
+  const Result<v1::GetServerInfoResponse> info = ReadServerInfo(client_);
+  if (!info.ok() || info->feature_level() < kOwnAccessCheckLevel) return info.error();
+  std::string missing;
+  for (size_t next = 0; next < needed.size();) {
+    v1::CheckAccessRequest request;
+    while (next < needed.size() && request.batch_size() < kItemsPerRequestMax) *request.add_batch() = needed[next++];
+    v1::CheckAccessResponse response;
+    if (Error error = client_.Call(kCheckAccessMethod, request, &response); !error.ok()) return error;
+    if (response.batch_allowed_size() != request.batch_size()) return MalformedResponseError(kCheckAccessMethod);
+    for (int i = 0; i < request.batch_size(); ++i) {
+      if (!response.batch_allowed(i)) missing += (missing.empty() ? "" : ", ") + NeededGrantText(request.batch(i));
+    }
   }
-  return names;
+  if (missing.empty()) return {};
+  return Error(client::ErrorCode::kPermissionDenied, "PERMISSION_DENIED", client::Retry::kNever, "this user lacks the grants " + missing);
 }
 
 Result<std::optional<TopicStatus>> Site::ReadReport(const v1::Topic& topic) {
@@ -166,9 +184,25 @@ Result<TopicPairs> ListTopicPairs(const Link& link, const std::vector<std::strin
     if (auto found = at_sink->extract(topic.key.name)) pair.sink = std::move(found.mapped());
   }
   for (const auto& [name, topic] : *at_sink) {
-    if (IsFromCluster(topic, link.source.kind(), *source_id) && !topic.copy().has_promotion()) listed.without_source.push_back(topic);
+    if (!IsFromCluster(topic, link.source.kind(), *source_id) || topic.copy().has_promotion()) continue;
+    listed.without_source.push_back(topic);
+    if (Error error = link.source.ConfirmDeleted(name); !error.ok()) listed.hidden[name] = error.Prefixed("source");
   }
   return listed;
+}
+
+Result<std::string> DescribeWritesAtSource(const Link& link, const TopicPair& pair) {
+  if (link.source_site != nullptr) {
+    // UNSPECIFIED is writable: the mode was never set.
+    const v1::TopicMode mode = pair.source_details ? pair.source_details->mode() : v1::TOPIC_MODE_READ_ONLY;
+    if (mode == v1::TOPIC_MODE_READ_ONLY || mode == v1::TOPIC_MODE_COPY) return std::string();
+    return std::string("it is writable at both clusters; run `flotilla mirror resolve --failback` with --from and --to swapped");
+  }
+  const auto offsets = link.source.ListOffsets(pair.source);
+  if (!offsets.ok()) return offsets.error().Prefixed("source");
+  const int64_t beyond = OffsetsBehind(ToVector(pair.sink->copy().promotion().end_offsets()), HighWatermarks(*offsets));
+  if (beyond == 0) return std::string();
+  return "Kafka has " + std::to_string(beyond) + " offsets beyond those of the promotion, which are not copied; move its producers";
 }
 
 Result<v1::Topic> CreateCopyOf(const Link& link, const TopicPair& pair, int32_t replication_factor) {

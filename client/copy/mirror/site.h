@@ -2,6 +2,7 @@
 #pragma once
 
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -14,6 +15,9 @@
 #include "flotilla/v1/common.pb.h"
 
 namespace flotilla::copy {
+
+// The key of a copy's report, at the sink.
+std::string ReportKey(const v1::Topic& topic);
 
 // A Flotilla cluster, which a promotion and a failback use in both roles. One thread at a time.
 class Site {
@@ -38,8 +42,8 @@ class Site {
   // False: it had ended already.
   Result<bool> Abort(const v1::OpenTransaction& transaction);
 
-  // The committed offsets of these groups cannot be set from outside.
-  Result<std::vector<std::string>> GroupsWithMembers();
+  // PERMISSION_DENIED names the grants that the caller lacks. A cluster below feature level 9 cannot tell, and passes.
+  Error CheckGrants(const std::vector<v1::Grant>& needed);
 
   // The report that a mirror has stored on the topic, since it became a copy of its present origin.
   Result<std::optional<TopicStatus>> ReadReport(const v1::Topic& topic);
@@ -74,10 +78,15 @@ struct TopicPairs {
   std::string source_cluster_id;
   std::vector<TopicPair> pairs;           // one for each matching source topic
   std::vector<v1::Topic> without_source;  // copies from this cluster whose origin was deleted
+  // Of those, by name: why the origin may only be invisible, such as a lost grant.
+  std::map<std::string, Error> hidden;
 };
 
 // The topics that match, at both clusters. SAME_CLUSTER.
 Result<TopicPairs> ListTopicPairs(const Link& link, const std::vector<std::string>& patterns);
+
+// For a promoted topic, and for people: that its source still takes writes, or has taken some. Empty: neither.
+Result<std::string> DescribeWritesAtSource(const Link& link, const TopicPair& pair);
 
 // Creates an empty copy of the pair's source topic at the sink.
 Result<v1::Topic> CreateCopyOf(const Link& link, const TopicPair& pair, int32_t replication_factor);

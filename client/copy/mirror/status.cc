@@ -20,9 +20,9 @@ Error MeasureLag(Site& site, const v1::Topic& topic, const std::optional<ByParti
   if (input.source_ends.empty() || status->state() == mirror::v1::COPY_STATE_SOURCE_DELETED) return {};
   for (size_t i = 0; i < input.ends.size(); ++i) {
     if (input.ends[i] >= ValueAt(input.source_ends, i)) continue;
-    const auto appended_ms = site.sink().LastAppendTime(topic, static_cast<int32_t>(i));
-    if (!appended_ms.ok()) return appended_ms.error();
-    input.last_append_times_ms[i] = *appended_ms;
+    const auto last = site.sink().LastRecord(topic, static_cast<int32_t>(i));
+    if (!last.ok()) return last.error();
+    input.last_append_times_ms[i] = last->value_or(RecordMark()).append_timestamp_ms;
   }
   status->set_lag_records(OffsetsBehind(input.ends, input.source_ends));
   // Nobody knows what the source has accepted since its watermarks were read.
@@ -66,7 +66,9 @@ std::optional<CopyStatus> ClassifyTopic(const v1::Topic& topic, const std::optio
     return status;
   };
   if (in_the_way) return in_state(report->state(), report->problem());
-  if (topic.copy().has_promotion()) return in_state(mirror::v1::COPY_STATE_PROMOTED, "");
+  if (topic.copy().has_promotion()) {
+    return in_state(mirror::v1::COPY_STATE_PROMOTED, fresh && report->state() == mirror::v1::COPY_STATE_PROMOTED ? report->problem() : "");
+  }
   if (!is_copy) return in_state(mirror::v1::COPY_STATE_PROMOTING, "if `flotilla mirror promote` is not running, run it again");
   if (const v1::CopyHole* hole = FindStoppingHole(topic.copy())) {
     return in_state(mirror::v1::COPY_STATE_STOPPED, StoppedText(status.topic(), *hole));
@@ -79,8 +81,8 @@ std::optional<CopyStatus> ClassifyTopic(const v1::Topic& topic, const std::optio
 }
 
 bool NeedsAttention(const CopyStatus& status) {
-  const bool settled = status.state() == mirror::v1::COPY_STATE_COPYING || status.state() == mirror::v1::COPY_STATE_PROMOTED ||
-                       status.state() == mirror::v1::COPY_STATE_SOURCE_DELETED;
+  const bool settled = status.state() == mirror::v1::COPY_STATE_COPYING || status.state() == mirror::v1::COPY_STATE_SOURCE_DELETED ||
+                       (status.state() == mirror::v1::COPY_STATE_PROMOTED && status.problem().empty());
   const bool offsets_fail = status.state() == mirror::v1::COPY_STATE_COPYING && !status.report().offsets_problem().empty();
   const auto& holes = status.copy().holes();
   return !settled || offsets_fail ||
@@ -119,7 +121,13 @@ Result<std::vector<CopyStatus>> ReadStatus(const Link& link, const std::vector<s
     if (!found->has_value() && patterns.empty()) continue;
     CopyStatus& status = all.emplace_back(found->value_or(CopyStatus()));
     status.set_topic(pair.source.key.name);
-    if (source_ends || action == TopicAction::kPromoted || status.state() == mirror::v1::COPY_STATE_STOPPED) continue;
+    if (source_ends || status.state() == mirror::v1::COPY_STATE_STOPPED) continue;
+    if (action == TopicAction::kPromoted) {
+      const Result<std::string> writes = DescribeWritesAtSource(link, pair);
+      if (!writes.ok()) return writes.error();
+      status.set_problem(*writes);
+      continue;
+    }
     status.set_state(pair.sink ? mirror::v1::COPY_STATE_STOPPED : mirror::v1::COPY_STATE_STALE);
     status.set_problem("the destination has no copy of this source topic");
   }
@@ -128,8 +136,10 @@ Result<std::vector<CopyStatus>> ReadStatus(const Link& link, const std::vector<s
     if (!found.ok()) return found.error();
     if (!found->has_value()) continue;
     CopyStatus& status = all.emplace_back(std::move(**found));
-    status.set_state(mirror::v1::COPY_STATE_SOURCE_DELETED);
-    status.set_problem("the source topic was deleted; the copy stays");
+    const auto hidden = listed->hidden.find(status.topic());
+    const bool deleted = hidden == listed->hidden.end();
+    status.set_state(deleted ? mirror::v1::COPY_STATE_SOURCE_DELETED : mirror::v1::COPY_STATE_FAILING);
+    status.set_problem(deleted ? "the source topic was deleted; the copy stays" : std::string(hidden->second.message()));
   }
   std::sort(all.begin(), all.end(), [](const CopyStatus& one, const CopyStatus& other) { return one.topic() < other.topic(); });
   return all;

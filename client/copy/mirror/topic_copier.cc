@@ -13,6 +13,21 @@ namespace {
 constexpr size_t kUnreachedWatermarksMax = 64;
 // The caught-up time of a healthy mirror is up to two rounds old, which must not count as missed tombstones.
 constexpr int64_t kKafkaTombstoneGraceMs = 90'000;
+// Kafka keeps a record as long as the newest one of its segment. So in a copy, retention must not count from a much older timestamp.
+constexpr int64_t kKafkaAppendAgeMsMax = 3'600'000;
+
+std::optional<int64_t> NumericSetting(const SourceTopic& topic, const std::string& name) {
+  const auto setting = topic.config.find(name);
+  int64_t number = 0;
+  if (setting == topic.config.end()) return std::nullopt;
+  const std::string& text = setting->second;
+  return std::from_chars(text.data(), text.data() + text.size(), number).ec == std::errc() ? std::optional(number) : std::nullopt;
+}
+
+int64_t AppendAgeMaxOf(const SourceTopic& topic) {
+  const int64_t retention_ms = NumericSetting(topic, "retention_ms").value_or(-1);
+  return retention_ms < 0 ? 0 : std::clamp<int64_t>(retention_ms / 10, 1, kKafkaAppendAgeMsMax);
+}
 
 }  // namespace
 
@@ -22,6 +37,7 @@ TopicCopier::TopicCopier(const Link& link, Engine& engine, CopiedAmount& copied,
       copied_(copied),
       topic_(std::move(copy)),
       harmless_recovery_times_ms_(ToVector(last.harmless_recovery_times_ms())),
+      inherited_config_(last.inherited_config().begin(), last.inherited_config().end()),
       latest_{.time_ms = last.source_time_ms(), .ends = ToVector(last.source_end_offsets())},
       caught_up_{.time_ms = last.caught_up_time_ms(), .ends = {}} {}
 
@@ -34,6 +50,7 @@ bool TopicCopier::Serves(const v1::Topic& listed) const {
 Error TopicCopier::Round(const SourceTopic& source, const v1::Topic& listed) {
   latest_is_of_this_round_ = false;
   read_since_is_of_this_round_ = false;
+  inherited_config_ = source.inherited_config;
   if (listed.mode_version() >= topic_.mode_version()) topic_ = listed;
   ReadProgress();
   Error failure;
@@ -170,6 +187,8 @@ Error TopicCopier::CheckSource(const SourceTopic& source) {
   const auto offsets = link_.source.ListOffsets(source);
   if (!offsets.ok()) return offsets.error().Prefixed("source");
   now.ends = HighWatermarks(*offsets);
+  source_stable_ends_.clear();
+  for (const PartitionOffsets& partition : *offsets) source_stable_ends_.push_back(partition.last_stable_offset);
   auto holes = FindLostRecords(source);
   if (!holes.ok()) return holes.error();
   if (holes->empty()) *holes = HolesBetween(v1::COPY_HOLE_KIND_DIVERGED, now.ends, ends_, now.time_ms);
@@ -221,17 +240,14 @@ Result<std::vector<v1::CopyHole>> TopicCopier::FindLostRecords(const SourceTopic
 
 // Kafka does not report removed tombstones. It may have removed one that was written after the copy last caught up.
 bool TopicCopier::MayHaveMissedKafkaTombstones(const SourceTopic& source, const Watermarks& now) const {
-  const auto setting = source.config.find("tombstone_retention_ms");
+  const std::optional<int64_t> retention_ms = NumericSetting(source, "tombstone_retention_ms");
   const auto& read_since = topic_.copy().read_since_ms();
-  if (link_.source_site != nullptr || !IsCompacted(source) || setting == source.config.end() || read_since.empty()) return false;
-  int64_t retention_ms = 0;
-  if (std::from_chars(setting->second.data(), setting->second.data() + setting->second.size(), retention_ms).ec != std::errc())
-    return false;
+  if (link_.source_site != nullptr || !IsCompacted(source) || !retention_ms || read_since.empty()) return false;
   const bool has_records = OffsetsBehind(ToVector(topic_.copy().start_offsets()), ends_) > 0;
   const int64_t since_ms = std::max(caught_up_.time_ms, *std::min_element(read_since.begin(), read_since.end()));
   const bool just_accepted = read_since_is_of_this_round_ && since_ms > caught_up_.time_ms;
   const int64_t behind_ms = now.time_ms - since_ms - (has_started_jobs_ ? kKafkaTombstoneGraceMs : 0);
-  return has_records && !just_accepted && behind_ms > retention_ms && OffsetsBehind(caught_up_.ends, now.ends) > 0;
+  return has_records && !just_accepted && behind_ms > *retention_ms && OffsetsBehind(caught_up_.ends, now.ends) > 0;
 }
 
 Error TopicCopier::StartJobs(const SourceTopic& source) {
@@ -239,12 +255,15 @@ Error TopicCopier::StartJobs(const SourceTopic& source) {
   for (size_t i = 0; i < jobs_.size(); ++i) {
     PartitionJob& job = jobs_[i];
     const auto partition = static_cast<int32_t>(i);
-    if (job.read_since_ms != ValueAt(read_since, i)) RemoveJob(job);
+    if (job.read_since_ms != ValueAt(read_since, i) || job.compacted != IsCompacted(source)) RemoveJob(job);
     if (job.id) continue;
-    if (link_.source_site == nullptr && ends_[i] > 0) {
-      const auto appended_ms = link_.sink_site.sink().LastAppendTime(topic_, partition);
-      if (!appended_ms.ok()) return appended_ms.error().Prefixed("destination");
-      last_append_times_ms_[i] = *appended_ms;
+    job.compacted = IsCompacted(source);
+    DivergenceCheck check{.by_content = link_.source_site == nullptr, .compacted = job.compacted};
+    if (ends_[i] > 0) {
+      const auto last = link_.sink_site.sink().LastRecord(topic_, partition);
+      if (!last.ok()) return last.error().Prefixed("destination");
+      check.last_record = *last;
+      last_append_times_ms_[i] = last->value_or(RecordMark()).append_timestamp_ms;
     }
     job.read_since_ms = ValueAt(read_since, i);
     int64_t after_holes = SkipStoredHoles(topic_.copy(), partition, ends_[i]);
@@ -252,13 +271,21 @@ Error TopicCopier::StartJobs(const SourceTopic& source) {
     job.id = engine_.Start({.from = {.topic = source.key,
                                      .partition = partition,
                                      .read_since_ms = job.read_since_ms,
-                                     .append_time_min_ms = last_append_times_ms_[i]},
+                                     .append_time_min_ms = last_append_times_ms_[i],
+                                     .append_age_ms_max = AppendAgeMaxOf(source)},
                             .to = {.topic = KeyOf(topic_), .partition = partition, .mode_epoch = topic_.mode_epoch()},
                             .skip_from_offset = ends_[i],
-                            .skip_to_offset = after_holes});
+                            .skip_to_offset = after_holes,
+                            .check = check});
   }
   has_started_jobs_ = true;
   return {};
+}
+
+ByPartition TopicCopier::CheckedEnds() const {
+  ByPartition ends = ends_;
+  for (size_t i = 0; i < std::min(jobs_.size(), ends.size()); ++i) ends[i] = jobs_[i].progress.checked ? ends[i] : 0;
+  return ends;
 }
 
 void TopicCopier::AdvanceCaughtUp() {
@@ -267,7 +294,8 @@ void TopicCopier::AdvanceCaughtUp() {
     unreached_.resize(kUnreachedWatermarksMax / 2);
   }
   unreached_.push_back(latest_);
-  while (!unreached_.empty() && OffsetsBehind(ends_, unreached_.front().ends) == 0) {
+  const ByPartition ends = CheckedEnds();
+  while (!unreached_.empty() && OffsetsBehind(ends, unreached_.front().ends) == 0) {
     caught_up_ = std::move(unreached_.front());
     unreached_.pop_front();
   }
@@ -280,14 +308,17 @@ void TopicCopier::RemoveJob(PartitionJob& job) {
 }
 
 void TopicCopier::StopJobs() {
+  latest_is_of_this_round_ = false;
   ReadProgress();
   for (PartitionJob& job : jobs_) RemoveJob(job);
 }
 
 std::optional<CopyPosition> TopicCopier::position() const {
   if (!latest_is_of_this_round_ || stopped()) return std::nullopt;
-  return CopyPosition{
-      .incarnation = topic_.topic().topic_id() + "/" + std::to_string(topic_.mode_epoch()), .ends = ends_, .source_ends = latest_.ends};
+  return CopyPosition{.incarnation = topic_.topic().topic_id() + "/" + std::to_string(topic_.mode_epoch()),
+                      .ends = CheckedEnds(),
+                      .source_ends = latest_.ends,
+                      .source_stable_ends = source_stable_ends_};
 }
 
 void TopicCopier::Describe(bool current, CopyStatus* status) const {
@@ -297,6 +328,7 @@ void TopicCopier::Describe(bool current, CopyStatus* status) const {
   report.set_source_time_ms(latest_.time_ms);
   report.set_caught_up_time_ms(caught_up_.time_ms);
   report.mutable_harmless_recovery_times_ms()->Assign(harmless_recovery_times_ms_.begin(), harmless_recovery_times_ms_.end());
+  report.mutable_inherited_config()->Assign(inherited_config_.begin(), inherited_config_.end());
 
   const int64_t now_ms = link_.host.clock.WallMillis();
   const int64_t start_time_ms = topic_.copy().start_time_ms();

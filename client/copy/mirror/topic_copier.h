@@ -45,6 +45,7 @@ class TopicCopier {
   struct PartitionJob {
     std::optional<JobId> id;
     int64_t read_since_ms = 0;
+    bool compacted = false;
     v1::CopyHole trimmed;  // the last that was stored; a long list of holes merges it with others
     JobProgress progress;
   };
@@ -62,6 +63,8 @@ class TopicCopier {
   Result<std::vector<v1::CopyHole>> FindLostRecords(const SourceTopic& source);
   bool MayHaveMissedKafkaTombstones(const SourceTopic& source, const Watermarks& now) const;
   Error StartJobs(const SourceTopic& source);
+  // `ends_`, with 0 for a partition whose last record is not compared with the source's yet.
+  ByPartition CheckedEnds() const;
   void AdvanceCaughtUp();
   void RemoveJob(PartitionJob& job);
   bool stopped() const { return FindStoppingHole(topic_.copy()) != nullptr; }
@@ -79,8 +82,10 @@ class TopicCopier {
   ByPartition ends_;
   ByPartition last_append_times_ms_;
   ByPartition harmless_recovery_times_ms_;
+  std::vector<std::string> inherited_config_;
 
   Watermarks latest_;
+  ByPartition source_stable_ends_;
   bool latest_is_of_this_round_ = false;
   std::deque<Watermarks> unreached_;  // oldest first
   Watermarks caught_up_;

@@ -19,7 +19,7 @@
 
 namespace flotilla::copy {
 
-// By offset. Each is the content of a batch of one record, whose append time is 1000 plus its offset.
+// By offset. Each is the content of a batch of one record, whose append time grows with its offset.
 using BackupValues = std::map<int64_t, std::string>;
 
 // A topic with one partition.
@@ -32,6 +32,7 @@ struct BackedUpLog {
   int64_t read_since_ms = 0;
   int64_t forgotten_end = 0;  // an older reader below this offset has missed tombstones
   bool open_transaction = false;
+  int64_t first_append_time_ms = 1000;
 
   void Append(const std::vector<std::string>& added) {
     for (const std::string& value : added) values[end++] = value;
@@ -44,6 +45,7 @@ class BackedUpCluster final : public Source {
   std::map<std::string, BackedUpLog> logs;
   GroupOffsets groups;
   QueueStates queues;
+  Error denial;  // for the topics that are not listed
   std::function<void()> after_queues = [] {};
   std::function<void()> after_group_offsets = [] {};
   std::function<void(int64_t offset)> before_read = [](int64_t) {};
@@ -58,6 +60,7 @@ class BackedUpCluster final : public Source {
     }
     return topics;
   }
+  Error ConfirmDeleted(const std::string&) override { return denial; }
   Result<std::vector<PartitionOffsets>> ListOffsets(const SourceTopic& topic) override {
     const BackedUpLog& log = logs.at(topic.key.name);
     return std::vector<PartitionOffsets>{{.log_start_offset = log.start, .last_stable_offset = log.end, .high_watermark = log.end}};
@@ -112,7 +115,7 @@ class BackedUpCluster final : public Source {
         const std::string& value = log.values.at(offset);
         event->chunk->batches.push_back({.base_offset = offset,
                                          .record_count = 1,
-                                         .append_timestamp_ms = 1000 + offset,
+                                         .append_timestamp_ms = log.first_append_time_ms + offset,
                                          .crc32c = crc32c::Value(value),
                                          .content = Bytes(value)});
       }

@@ -4,6 +4,7 @@
 
 #include "client/copy/backup/backup_plan.h"
 #include "client/copy/backup/prune.h"
+#include "client/copy/backup/restore_choice.h"
 #include "client/copy/backup/store_lock.h"
 #include "client/copy/backup/verify.h"
 #include "tests/unit/copy/backup_fixture.h"
@@ -33,16 +34,16 @@ class BackupTest : public BackupFixture {
   }
 };
 
-TEST_F(BackupTest, ALaterBackupReadsOnlyNewRecordsAndIsComplete) {
+TEST_F(BackupTest, ALaterBackupAddsOnlyNewRecordsAndIsComplete) {
   orders.Append({"a", "b"});
-  cluster.logs["quiet"].Append({"q"});
+  cluster.logs["quiet"].Append({"p", "q"});
   const BackupSummary first = Backup();
   orders.Append({"c"});
-  cluster.before_read = [](int64_t offset) { EXPECT_EQ(offset, 2); };
+  cluster.before_read = [](int64_t offset) { EXPECT_GE(offset, 1); };  // the last record of a topic is compared
   const BackupSummary second = Backup();
   EXPECT_EQ(Values(first), (BackupValues{{0, "a"}, {1, "b"}}));
   EXPECT_EQ(Values(second), orders.values);
-  EXPECT_EQ(second.record_count, 4);
+  EXPECT_EQ(second.record_count, 5);
   EXPECT_EQ(second.size_bytes, first.size_bytes + second.added_bytes);
   EXPECT_THAT(Files(kLockFolder), IsEmpty());
 }
@@ -159,6 +160,42 @@ TEST_F(BackupTest, AnUnsafeRecoveryAsksForAFullBackup) {
   options.list_recoveries = [] { return Result<RecoveryTimes>(RecoveryTimes{{"id", {{0, 5}}}}); };
   EXPECT_EQ(Values(Backup()), orders.values);
   EXPECT_EQ(Backup().added_bytes, 0U);
+}
+
+TEST_F(BackupTest, OffsetsThatWereWrittenAgainAskForAFullBackup) {
+  orders.Append({"undone"});
+  Backup();
+  for (const std::vector<std::string>& history : {std::vector<std::string>{"as long"}, {"and", "longer"}}) {
+    orders = {.first_append_time_ms = orders.first_append_time_ms + 1000};
+    orders.Append(history);
+    EXPECT_EQ(Values(Backup()), orders.values);
+    EXPECT_THAT(std::exchange(notices, ""), HasSubstr("no longer has records that were backed up"));
+  }
+  EXPECT_EQ(Backup().added_bytes, 0U);
+}
+
+TEST_F(BackupTest, ATopicThatTheUserMayNoLongerSeeFailsTheBackup) {
+  cluster.logs["payments"].Append({"a"});
+  Backup();
+  cluster.logs.erase("payments");
+  cluster.denial = BackupError(client::ErrorCode::kPermissionDenied, "PERMISSION_DENIED", "no grant");
+  EXPECT_THAT(TryBackup().error().ToString(), HasSubstr("topic payments is in the previous backup"));
+  options.topics = {"orders"};
+  EXPECT_THAT(Backup().topics, SizeIs(1));
+}
+
+TEST_F(BackupTest, ABackupLacksWhatWasTrimmedOrDeletedAfterATimeButNotWhatExpired) {
+  for (const char* name : {"orders", "expired", "deleted", "whole"}) cluster.logs[name].Append({"a", "b"});
+  cluster.logs["expired"].config["retention_ms"] = "60000";
+  const BackupSummary first = Backup();
+  orders.start = cluster.logs["expired"].start = 1;
+  cluster.logs.erase("deleted");
+  clock.shift_ms = 10'000;
+  const Manifest second = *ReadManifest(*store, Backup().id);
+  const int64_t between_ms = first.start_time_ms + 1;
+  EXPECT_THAT(*DescribeLackAtTime(*store, second, {}, between_ms), testing::EndsWith("topics: deleted (deleted), orders (trimmed)"));
+  EXPECT_EQ(*DescribeLackAtTime(*store, second, {"whole", "expired"}, between_ms), "");
+  EXPECT_THAT(*DescribeLackAtTime(*store, second, {"whole"}, second.start_time_ms() + 1), HasSubstr("1 s before --until"));
 }
 
 TEST_F(BackupTest, RecordsTrimmedDuringTheBackupAreAHole) {
@@ -279,6 +316,22 @@ TEST_F(BackupTest, PruneDeletesTheFilesOfAnUnfinishedBackupAfterAWeekAndNoOtherF
   Age(folder + "00000002.data", std::chrono::hours(6 * 24));
   Prune({.keep = 1});
   EXPECT_THAT(Files(kDataFolder), ElementsAre(folder + "00000002.data", folder + "notes.tmp"));
+}
+
+TEST_F(BackupTest, PruneDoesNotCountABackupWithAMissingFileOrWithoutTopics) {
+  options.full = true;
+  orders.Append({"a"});
+  const std::string oldest = Backup().id;
+  const BackupSummary usable = Backup();
+  const Manifest damaged = *ReadManifest(*store, Backup().id);
+  ASSERT_TRUE(store->Delete(DataFileName(damaged.files(0))).ok());
+  cluster.logs.clear();
+  Backup();
+  const PrunePlan plan = *PruneBackups(*store, clock, {oldest, usable.id}, {});
+  EXPECT_THAT(plan.backups, ElementsAre(oldest));
+  EXPECT_THAT(plan.unusable, ElementsAre(HasSubstr("is missing"), HasSubstr("has no topic")));
+  EXPECT_THAT(PlanPrune(*store, clock, {.keep = 1})->backups, IsEmpty());
+  EXPECT_EQ(Values(usable), (BackupValues{{0, "a"}}));
 }
 
 TEST_F(BackupTest, PruneDeletesNothingWhileAManifestIsUnreadable) {

@@ -7,6 +7,7 @@
 #include <map>
 #include <utility>
 
+#include "client/copy/record_digests.h"
 #include "storage/base/random.h"
 #include "tests/unit/copy/batches.h"
 
@@ -137,6 +138,49 @@ class CopyEngineTest : public ::testing::Test {
   EngineLogWriter writer_{sink_};
   std::optional<Engine> engine_;
 };
+
+TEST_F(CopyEngineTest, AfterAReadErrorAJobContinuesOnlyIfTheSourceStillHasItsLastRecord) {
+  const JobId job = Start({.check = DivergenceCheck{.by_content = true}});
+  const auto reconnect = [&](const std::string& last_value) {
+    reader_.instead = ReadEvent{.error = EngineTestError("UNREACHABLE"), .retrying = true};
+    EXPECT_FALSE(Steps(job, 20).checked);
+    source_.batches.back() = BatchOfValues(source_.batches.back().base_offset, {"d", last_value});
+    source_.batches.push_back(BatchOfValues(std::exchange(source_.end, source_.end + 2), {"d", "e"}));
+    reader_.instead.reset();
+    return Steps(job);
+  };
+  Steps(job);
+  EXPECT_TRUE(reconnect("e").checked);
+  EXPECT_EQ(sink_.end, 14);
+  EXPECT_EQ(reconnect("another").hole.kind(), v1::COPY_HOLE_KIND_DIVERGED);
+  EXPECT_EQ(sink_.end, 14);
+}
+
+TEST_F(CopyEngineTest, ALastRecordThatTheSourceLacksIsADivergenceUnlessItWasCompactedOrTrimmed) {
+  sink_.end = source_.end;
+  const auto state_after = [&](const DivergenceCheck& check) { return Steps(Start({.stop_offset = source_.end, .check = check})).state; };
+  EXPECT_EQ(state_after({.last_record = RecordMark{.offset = 8, .append_timestamp_ms = 1007}}), JobState::kDone);
+  EXPECT_EQ(state_after({.last_record = RecordMark{.offset = 8, .append_timestamp_ms = 999}}), JobState::kHole);
+  EXPECT_EQ(state_after({.last_record = RecordMark{.offset = 5}}), JobState::kHole);
+  EXPECT_EQ(state_after({.compacted = true, .last_record = RecordMark{.offset = 5}}), JobState::kDone);
+  source_.start = 7;
+  EXPECT_EQ(state_after({.last_record = RecordMark{.offset = 5}}), JobState::kDone);
+}
+
+TEST_F(CopyEngineTest, DigestsShowTheFirstRecordThatDiffersOrIsOnOneSideOnly) {
+  using Difference = DigestComparison::Difference;
+  const auto digest = [&] { return ReadDigests(reader_, {{.from = {}, .end_offset = 12}}, clock_, {}, [] { return Error(); })->at(0); };
+  const RangeDigest original = digest();
+  EXPECT_EQ(CompareDigests(original, original, {}).compared_records, 5);
+  source_.batches = {BatchOfValues(0, {"a", "b"}, client::Codec::kZstd), BatchOfValues(7, {"d", "other"})};
+  const RangeDigest changed = digest();
+  EXPECT_THAT(CompareDigests(original, changed, {}), testing::FieldsAre(2, 12, Difference::kOnlyInSource, 2));
+  EXPECT_THAT(CompareDigests(changed, original, {}), testing::FieldsAre(2, 12, Difference::kOnlyInCopy, 2));
+  EXPECT_THAT(CompareDigests(original, changed, {.compacted = true}), testing::FieldsAre(4, 12, Difference::kContent, 8));
+  source_.start = 7;
+  EXPECT_THAT(CompareDigests(original, digest(), {}), testing::FieldsAre(0, 7, Difference::kNone, 7));
+  EXPECT_THAT(reader_.offsets, testing::IsEmpty());
+}
 
 TEST_F(CopyEngineTest, CopiesRecordsAndGapsAndFollowsTheSource) {
   const JobId job = Start({});

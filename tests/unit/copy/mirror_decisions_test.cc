@@ -202,11 +202,16 @@ TEST(MirrorAccess, OnlySubjectsOfThisSourceAreDeleted) {
     one.set_origin_cluster_id(origin);
     return one;
   };
-  const AccessChanges changes =
-      PlanAccess("east", {subject("ann", "")}, {subject("ann", "east"), subject("bob", "east"), subject("cy", ""), subject("di", "north")});
+  const AccessChanges changes = PlanAccess("east", {subject("ann", "")},
+                                           {subject("ann", "east"), subject("bob", "east"), subject("cy", ""), subject("di", "north")}, {});
   EXPECT_EQ(changes.request.subjects_size(), 1);
   EXPECT_THAT(changes.request.deleted_subjects(), testing::ElementsAre("bob"));
   EXPECT_THAT(changes.only_at_sink, testing::ElementsAre("cy", "di"));
+
+  const AccessChanges administrators =
+      PlanAccess("east", {subject("ann", ""), subject("cy", "")}, {subject("ann", "east"), subject("cy", "")}, {"ann", "cy"});
+  EXPECT_EQ(administrators.request.subjects_size(), 1);
+  EXPECT_THAT(administrators.kept_administrators, testing::ElementsAre("cy"));
 }
 
 }  // namespace

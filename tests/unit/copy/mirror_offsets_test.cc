@@ -11,8 +11,11 @@ class OffsetSyncTest : public testing::Test {
  protected:
   void Read(int64_t offset) { sync.TakeSnapshot({{"workers", {{.topic = "in", .offset = offset}}}}, /*read_time_ms=*/1, positions); }
   std::optional<OffsetCommitResult> Apply() {
-    return sync.CommitIfReached(positions, [this](const std::string&, const std::vector<CommittedOffset>& offsets) {
-      if (refusal.ok()) committed.push_back(offsets.at(0).offset);
+    const auto read_held = [this] { return Result<GroupOffsets>(held); };
+    return sync.CommitIfReached(positions, read_held, [this](const std::string& group, const std::vector<CommittedOffset>& offsets) {
+      if (!refusal.ok()) return refusal;
+      for (const CommittedOffset& offset : offsets) committed.push_back(offset.offset);
+      held[group] = offsets;
       return refusal;
     });
   }
@@ -20,6 +23,7 @@ class OffsetSyncTest : public testing::Test {
   OffsetSync sync;
   CopyPositions positions = {{"in", {.incarnation = "in/1", .ends = {10}, .source_ends = {10}}},
                              {"out", {.incarnation = "out/1", .ends = {10}, .source_ends = {10}}}};
+  GroupOffsets held;
   Error refusal;
   std::vector<int64_t> committed;
 };
@@ -53,10 +57,31 @@ TEST_F(OffsetSyncTest, ANewCopyGetsUnchangedOffsetsAndNoneOfItsPredecessor) {
   Apply();
   Read(8);
   positions["in"].incarnation = "in/2";
+  held.clear();
   EXPECT_FALSE(Apply().has_value());
   Read(7);
   Apply();
   EXPECT_THAT(committed, testing::ElementsAre(7, 7));
+}
+
+TEST_F(OffsetSyncTest, WhatAConsumerCommittedAtTheSinkIsUndoneOnlyInTheTopicsOfTheGroup) {
+  Read(7);
+  Apply();
+  held["workers"] = {{.topic = "in", .offset = 10}, {.topic = "in", .partition = 1, .offset = 5}, {.topic = "out", .offset = 3}};
+  held["local"] = {{.topic = "in", .offset = 10}};
+  Read(7);
+  Apply();
+  EXPECT_THAT(committed, testing::ElementsAre(7, 7, kNoCommittedOffset));
+}
+
+TEST_F(OffsetSyncTest, AnOpenTransactionIsNamedOnceItHasHeldASnapshotForLong) {
+  positions["in"].source_stable_ends = {10};
+  positions["out"].ends = positions["out"].source_stable_ends = {8};
+  Read(7);
+  EXPECT_EQ(sync.FindTopicWithOpenTransaction(positions, /*read_before_ms=*/1), "");
+  EXPECT_EQ(sync.FindTopicWithOpenTransaction(positions, /*read_before_ms=*/2), "out");
+  positions["out"].source_stable_ends = {10};
+  EXPECT_EQ(sync.FindTopicWithOpenTransaction(positions, /*read_before_ms=*/2), "");
 }
 
 TEST_F(OffsetSyncTest, APromotedTopicGetsNoOffsets) {

@@ -38,8 +38,8 @@ class QueueStateTest : public testing::Test {
   // One round of a mirror.
   QueueImportResult Sync(const CopyPositions& now) {
     sync.TakeSnapshot({state}, positions);
-    return sync.ImportSnapshot(now, [this](const v1::QueueState& one) {
-      if (refusal.ok()) imported.push_back(one);
+    return sync.ImportSnapshot(now, QueueStates(held), [this](const v1::QueueState& one) {
+      if (refusal.ok()) held = {imported.emplace_back(one)};
       return refusal;
     });
   }
@@ -48,6 +48,7 @@ class QueueStateTest : public testing::Test {
   QueueSync sync;
   CopyPositions positions = {{"a", {"a/1", {}, {}}}, {"b", {"b/1", {}, {}}}, {"q.dead", {"q.dead/1", {}, {}}}};
   Error refusal;
+  QueueStates held;
   QueueStates imported;
 };
 
@@ -98,6 +99,29 @@ TEST_F(QueueStateTest, AMirrorImportsOnlyAChangedStateOrIntoANewCopy) {
   positions["q.dead"].incarnation = "q.dead/2";
   Sync(positions);
   EXPECT_EQ(imported.size(), 3U);
+}
+
+TEST_F(QueueStateTest, AMirrorRepairsAQueueThatWasWorkedOnOrDeletedAtTheSink) {
+  Sync(positions);
+  held[0].mutable_jobs()->RemoveLast();
+  Sync(positions);
+  held[0].mutable_sources(0)->set_next_offset(6);
+  Sync(positions);
+  held.clear();
+  Sync(positions);
+  EXPECT_EQ(imported.size(), 4U);
+}
+
+TEST_F(QueueStateTest, ASubscriptionWithoutATopicYetIsKeptIfTheCopyWouldCoverItsTopics) {
+  using Patterns = std::vector<std::string>;
+  state.add_subscription("new*");
+  EXPECT_THAT(SelectQueueState(state, {{"a", {}}}, Patterns()).value().state.subscription(), testing::ElementsAre("a", "new*"));
+  EXPECT_THAT(SelectQueueState(state, {{"a", {}}}, Patterns{"a"}).value().state.subscription(), testing::ElementsAre("a"));
+  EXPECT_FALSE(SelectQueueState(state, {}, Patterns()).has_value());
+  state.clear_topics();
+  state.clear_sources();
+  EXPECT_THAT(SelectQueueState(state, {}, Patterns{"news.*"}).value().state.subscription(), testing::ElementsAre("new*"));
+  EXPECT_FALSE(SelectQueueState(state, {}, Patterns{"other*"}).has_value());
 }
 
 TEST_F(QueueStateTest, AMirrorLeavesOutTopicsThatWerePromotedSinceTheSnapshot) {
