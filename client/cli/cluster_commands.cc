@@ -104,8 +104,10 @@ void PrintHealth(Session& session, const v1::GetHealthResponse& health) {
   const char* paint = health.status() == v1::HEALTH_STATUS_OK       ? "\033[32m"
                       : health.status() == v1::HEALTH_STATUS_FAILED ? "\033[31m"
                                                                     : "\033[33m";
-  session.out() << (session.color() ? paint + status + "\033[0m" : status) << "  nodes " << health.nodes_alive() << "/" << health.nodes()
-                << "  controller " << health.controller_node_id() << "  partitions " << health.partitions() << "  leaderless "
+  const bool has_controller = health.controller_node_id() != 0;
+  session.out() << (session.color() ? paint + status + "\033[0m" : status) << "  nodes "
+                << (has_controller ? std::to_string(health.nodes_alive()) : "?") << "/" << health.nodes() << "  controller "
+                << (has_controller ? std::to_string(health.controller_node_id()) : "none") << "  partitions " << health.partitions() << "  leaderless "
                 << health.partitions_leaderless() << "  under-replicated " << health.partitions_under_replicated() << "\n";
   for (const v1::HealthProblem& problem : health.problems()) {
     session.out() << "  " << ShortName(v1::HealthStatus_Name(problem.severity()), "HEALTH_STATUS_") << "  " << problem.kind() << "  "

@@ -73,7 +73,7 @@ std::string PlainValue(std::string_view setting, const std::string& text) {
   if (const std::optional<int64_t> whole = ParseWholeNumber(text)) return std::to_string(*whole);
   if (IsUnlimited(text)) return IsTime(setting) || IsSize(setting) ? "-1" : text;
   std::optional<int64_t> number;
-  if (setting.ends_with("_ms") || setting.ends_with("_ms_max")) number = MillisOfDuration(text);
+  if (setting.ends_with("_ms") || setting.ends_with("_ms_min") || setting.ends_with("_ms_max")) number = MillisOfDuration(text);
   if (setting.ends_with("_bytes") || setting.ends_with("_bytes_max")) number = ParseBytes(text);
   return number && *number >= 0 ? std::to_string(*number) : text;
 }

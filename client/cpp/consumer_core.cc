@@ -16,6 +16,8 @@ constexpr Duration kSilenceMax = std::chrono::seconds(30);  // brokers send hear
 constexpr Duration kLookEvery = std::chrono::seconds(5);    // for partitions that were added
 constexpr Duration kLookTimeout = std::chrono::seconds(2);
 constexpr Duration kWaitMax = std::chrono::milliseconds(100);
+// The API's limit for one subscription.
+constexpr size_t kSubscribedPartitionsMax = 1000;
 // Decompressed records that Next returns at a time, or one larger batch: a message of few bytes may hold a thousand times as much.
 constexpr size_t kUnpackedBytesMax = size_t{4} << 20;
 
@@ -237,11 +239,13 @@ void ConsumerCore::Subscribe(MonotonicTime now) {
   }
   if (now < retry_at_ || stopped_) return;
   to_subscribe_ = false;
-  std::map<std::string, std::vector<TopicPartition>> by_address;
+  std::multimap<std::string, std::vector<TopicPartition>> by_address;  // one for each subscription
   for (const auto& [place, partition] : partitions_) {
-    if (!partition.finished && !partition.paused && !partition.from) {
-      by_address[client_.view().AddressFor(place.topic, place.partition)].push_back(place);
-    }
+    if (partition.finished || partition.paused || partition.from) continue;
+    const std::string address = client_.view().AddressFor(place.topic, place.partition);
+    const auto [first, end] = by_address.equal_range(address);
+    const bool fits = first != end && std::prev(end)->second.size() < kSubscribedPartitionsMax;
+    (fits ? std::prev(end) : by_address.emplace(address, std::vector<TopicPartition>()))->second.push_back(place);
   }
   for (const auto& [address, places] : by_address) {
     const auto subscription = std::make_shared<Subscription>(weak_from_this(), address);

@@ -51,6 +51,7 @@ struct Arguments {
   bool print_default_config = false;
   bool dev = false;
   std::string dev_directory;
+  std::optional<uint16_t> dev_port;
   bool gateway = false;
   DevGatewayOptions gateway_options;
   std::string verify;
@@ -277,7 +278,7 @@ int Run(const config::LoadedConfig& loaded, const sigset_t& signals, const std::
   return gateway_status.ok() ? EXIT_SUCCESS : ReportFailure(gateway_status);
 }
 
-int RunDev(const Arguments& arguments, const config::Environment& environment, const sigset_t& signals) {
+int RunDev(const Arguments& arguments, config::Environment environment, const sigset_t& signals) {
   struct sigaction hangup{};
   Dev dev{.directory = arguments.dev_directory,
           .temporary = arguments.dev_directory.empty(),
@@ -295,7 +296,11 @@ int RunDev(const Arguments& arguments, const config::Environment& environment, c
     }
     dev.directory = pattern;
   }
+  if (arguments.dev_port) {
+    for (const char* other : {"FLOTILLA_LISTEN__PEER", "FLOTILLA_LISTEN__HTTP"}) environment.variables.try_emplace(other, "127.0.0.1:0");
+  }
   config::LoadedConfig loaded = config::LoadDevConfig(std::filesystem::absolute(dev.directory).string(), environment);
+  if (arguments.dev_port) loaded.config.listen.client.port = *arguments.dev_port;
   int code = Report(loaded);
   if (loaded.ok()) {
     const Status ports = TakeFreePorts(&loaded.config.listen);
@@ -334,6 +339,9 @@ int Main(int argc, char** argv) {
       what->add_flag("--dev", arguments.dev, "Run a single-node cluster on loopback with a temporary data directory, for development");
   what->require_option(0, 1);
   app.add_option("--dev-directory", arguments.dev_directory, "With --dev: keep the data here instead of in a temporary directory");
+  app.add_option("--dev-port", arguments.dev_port, "With --dev: the client port, or 0 for a free one; the other ports are then free ones; default: 9650")
+      ->type_name("PORT")
+      ->needs(dev);
   DeclareGatewayOptions(app, dev, arguments);
   CLI::App& verify =
       *app.add_subcommand("verify", "Verify the data directory of a stopped node; exit code 65 if any of its data is damaged");

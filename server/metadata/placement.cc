@@ -33,6 +33,7 @@ class Placer {
       if (node == nullptr) return {};
       chosen.push_back(node);
     }
+    if (!chosen[chosen.size() / 2]->alive) return {};  // the live ones were chosen first
     std::iter_swap(chosen.begin(), BestLeader(chosen, partition));
     ++chosen.front()->load.preferred_leaders;
     ++chosen.front()->topic.preferred_leaders;
@@ -54,7 +55,7 @@ class Placer {
 
   PlacementNode* BestReplica(const std::vector<PlacementNode*>& chosen, size_t partition) {
     const auto rank = [&](const PlacementNode& node) {
-      return std::tuple(InRackOf(node, chosen), node.topic.replicas, node.load.replicas, Lot(request_.seed, partition, node.id));
+      return std::tuple(!node.alive, InRackOf(node, chosen), node.topic.replicas, node.load.replicas, Lot(request_.seed, partition, node.id));
     };
     PlacementNode* best = nullptr;
     for (PlacementNode& node : nodes_) {
@@ -67,7 +68,7 @@ class Placer {
 
   std::vector<PlacementNode*>::iterator BestLeader(std::vector<PlacementNode*>& chosen, size_t partition) const {
     const auto rank = [&](const PlacementNode* node) {
-      return std::tuple(!node->leads, node->topic.preferred_leaders, node->load.preferred_leaders,
+      return std::tuple(!node->alive, !node->leads, node->topic.preferred_leaders, node->load.preferred_leaders,
                         Lot(~request_.seed, partition, node->id));
     };
     return std::min_element(chosen.begin(), chosen.end(),
@@ -105,6 +106,13 @@ std::vector<PlacementNode> PlacementNodes(const Image& image, const Topic* topic
     }
   }
   return nodes;
+}
+
+void AddDeadNodes(const Image& image, std::vector<PlacementNode>* nodes) {
+  image.nodes.ForEach([&](NodeId id, const Shared<Node>& node) {
+    if (node->alive || node->mode == NodeMode::kDecommissioning) return;
+    nodes->push_back({.id = id, .rack = node->description.rack, .load = image.LoadOf(id), .topic = {}, .leads = false, .alive = false});
+  });
 }
 
 NodeId PlaceInstead(const Image& image, const Topic& topic, const Partition& partition, const ReplacementRequest& request) {

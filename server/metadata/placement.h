@@ -22,6 +22,7 @@ struct PlacementNode {
   NodeLoad load;      // of everything that is there
   NodeLoad topic;     // of the topic that grows
   bool leads = true;  // it should lead, if another could as well: it is not drained
+  bool alive = true;  // a dead node is the last choice, and takes only a minority of a partition's replicas
 };
 
 struct PlacementRequest {
@@ -41,6 +42,8 @@ Placement PlaceReplicas(std::vector<PlacementNode> nodes, const PlacementRequest
 
 // The nodes of the image that take replicas, and what they carry; `topic` may be null.
 std::vector<PlacementNode> PlacementNodes(const Image& image, const Topic* topic);
+// Adds the dead nodes that are not being decommissioned.
+void AddDeadNodes(const Image& image, std::vector<PlacementNode>* nodes);
 
 struct ReplacementRequest {
   NodeId from;

@@ -66,6 +66,13 @@ Status CheckReplicationFactor(int64_t replication_factor, const Image& image) {
       .With("live_nodes", takers);
 }
 
+Status CheckNewReplicas(int64_t replication_factor, const Image& image) {
+  Status all_alive = CheckReplicationFactor(replication_factor, image);
+  if (RefusalOf(all_alive) != Refusal::kNotEnoughNodes) return all_alive;
+  const auto replicas = static_cast<size_t>(replication_factor);
+  return replicas <= image.NodesInUse() && replicas / 2 < image.NodesForReplicas().size() ? Status() : all_alive;
+}
+
 Status CheckPartitionCount(int64_t partition_count) {
   if (partition_count < 1) {
     return Status(Reason::kInvalidArgument, std::to_string(partition_count) + " partitions; a topic has at least 1")

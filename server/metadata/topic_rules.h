@@ -29,6 +29,8 @@ Status CheckTopicName(std::string_view name);
 Status CheckNamespace(std::string_view topic_namespace);
 // INVALID_ARGUMENT: not 1, 3 or 5. NOT_ENOUGH_NODES: more than nodes that take replicas.
 Status CheckReplicationFactor(int64_t replication_factor, const Image& image);
+// The same for new partitions. They may have a minority of their replicas on dead nodes, so that a cluster works while one node is down.
+Status CheckNewReplicas(int64_t replication_factor, const Image& image);
 // INVALID_ARGUMENT: below 1. LIMIT_EXCEEDED: above limits::kPartitionsPerTopicMax.
 Status CheckPartitionCount(int64_t partition_count);
 

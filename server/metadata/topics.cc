@@ -78,6 +78,7 @@ Status NoRoom(const NewPartitions& wanted, size_t placed, size_t living, const I
 Status AppendPartitions(const NewPartitions& wanted, const Image& image, const Context& context, std::vector<Record>* records) {
   std::vector<PlacementNode> nodes = PlacementNodes(image, wanted.topic);
   const size_t living = nodes.size();
+  if (living < wanted.replication_factor) AddDeadNodes(image, &nodes);
   const Placement placement = PlaceReplicas(std::move(nodes), {.partitions = wanted.count,
                                                                .replication_factor = wanted.replication_factor,
                                                                .replicas_per_node_max = NodeReplicasMax(image),
@@ -149,7 +150,7 @@ Result<Decision> Create(const CreateTopic& request, const Image& image, const Co
   const int64_t partitions = request.partition_count.value_or(IntegerOf(EffectiveSetting(image, "default_partition_count")));
   FLOTILLA_RETURN_IF_ERROR(CheckPartitionCount(partitions));
   const int64_t replication_factor = ReplicationFactorFor(request, image);
-  FLOTILLA_RETURN_IF_ERROR(CheckReplicationFactor(replication_factor, image));
+  FLOTILLA_RETURN_IF_ERROR(CheckNewReplicas(replication_factor, image));
   FLOTILLA_RETURN_IF_ERROR(CheckConfigCount(request.configs.size()));
   for (const auto& [name, value] : request.configs) {
     FLOTILLA_RETURN_IF_ERROR(CheckConfig(ConfigScope::kTopic, name, value));
@@ -236,7 +237,7 @@ Result<Decision> Grow(const AddPartitions& request, const Image& image, const Co
         .With("field", "partition_count");
   }
   FLOTILLA_RETURN_IF_ERROR(CheckMayGrow(topic));
-  FLOTILLA_RETURN_IF_ERROR(CheckReplicationFactor(topic.replication_factor, image));
+  FLOTILLA_RETURN_IF_ERROR(CheckNewReplicas(topic.replication_factor, image));
   Decision decision{.records = {}, .outcome = {.topic = topic.id, .config_version = topic.config_version}};
   Record out;
   record::PartitionsAdded& record = *out.mutable_partitions_added();

@@ -13,6 +13,7 @@ from flotilla.v1 import admin_pb2, coordination_pb2, coordination_pb2_grpc
 from nodes import Cluster, Place, cli, wait_until
 from operations import Operations
 from scene import ClusterTest, main
+from secured import run_cli, said
 
 DAY_S = 24 * 60 * 60
 
@@ -243,6 +244,16 @@ class LeaderlessTest(CommandLineScene):
         for command in ("group reset readers --to start", f"consume {self.topic} --until-end", f"consume {self.topic} -g late --until-end"):
             wait_until(f"{command} names the partition", lambda: f"no leader for {self.topic}/0" in output_of(f"{command} --timeout 1s"))
         wait_until("health names the system topic", lambda: "topic system/coordinators," in output_of("cluster health"))
+
+
+class WideTopicTest(ClusterTest):
+    NODES = 1
+
+    def test_consume_reads_more_partitions_than_one_subscription_takes(self):
+        self.create_topic(1001, 1)
+        for partition in (0, 1000):
+            self.assert_written(self.client.write(self.topic, b"%d" % partition, partition=partition))
+        self.assertCountEqual(said(run_cli("-b", self.cluster.addresses(), "consume", self.topic, "--until-end")).split(), ["0", "1000"])
 
 
 if __name__ == "__main__":

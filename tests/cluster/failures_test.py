@@ -262,7 +262,7 @@ class FailuresTest(ClusterTest):
         wait_until("a topic is created without the old leader of the metadata", created)
         self.assert_written(other.client.write(name, b"x", timeout=PATIENCE_S), base_offset=0)
 
-    def test_a_dead_node_shows_as_dead_and_a_topic_with_three_replicas_is_refused_until_it_lives(self):
+    def test_a_dead_node_shows_as_dead_and_gets_its_replica_of_a_new_topic_when_it_is_back(self):
         victim, *others = self.nodes
         victim_id = victim.client.cluster.GetServerInfo(cluster_pb2.GetServerInfoRequest(), timeout=TIMEOUT_S).node_id
         victim.kill()
@@ -272,14 +272,15 @@ class FailuresTest(ClusterTest):
             return node.state == metadata_pb2.NODE_STATE_DEAD
 
         wait_until("the dead node is seen to be dead", dead)
-        with failing() as failure:
-            others[1].client.create_topic(self.topic + ".new", replication_factor=3)
-        self.assert_error(failure.error, "NOT_ENOUGH_NODES", replication_factor=3, live_nodes=2)
+        others[1].client.create_topic(self.topic + ".new", replication_factor=3)
+        self.assert_written(others[1].client.write(self.topic + ".new", b"early", timeout=PATIENCE_S))
         health = others[0].client.cluster.GetHealth(cluster_pb2.GetHealthRequest(), timeout=TIMEOUT_S)
         self.assertEqual((health.nodes, health.nodes_alive), (3, 2))
         self.assertIn(victim_id, [problem.node_id for problem in health.problems])
         self.cluster.heal()
-        others[1].client.create_topic(self.topic + ".new", replication_factor=3)
+        others[0].kill()
+        wait_until("the other two serve it", lambda: not victim.client.write(self.topic + ".new", b"late").HasField("error"))
+        self.assertEqual(victim.client.values(self.topic + ".new")[0], b"early")
 
     def test_a_restarted_node_has_everything_within_seconds(self):
         for i in range(50):

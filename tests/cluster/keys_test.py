@@ -72,6 +72,15 @@ class KeysTest(ClusterTest):
 
     # --- through any node
 
+    def test_the_page_token_of_another_topic_is_refused(self):
+        for topic in ("scanned", "other"):
+            self.flotilla("topic", "create", topic, "--set", "cleanup=compact", "--set", "compaction_lag_ms_min=1h")
+            self.flotilla("produce", topic, "-K", "=", stdin="a=1\nb=2\n")
+        page = self.client.consume.Scan(consume_pb2.ScanRequest(topic={"name": "scanned"}, page_size=1), timeout=TIMEOUT_S)
+        with failing() as failure:
+            self.client.consume.Scan(consume_pb2.ScanRequest(topic={"name": "other"}, page_token=page.next_page_token), timeout=TIMEOUT_S)
+        self.assert_error(failure.error, "INVALID_ARGUMENT", text="another topic")
+
     def test_the_newest_record_of_a_key_is_found_through_any_node(self):
         self.create_table(partitions=5)
         for i in range(40):

@@ -108,11 +108,9 @@ class FailureTest(unittest.TestCase):
 class DevTest(unittest.TestCase):
     def test_it_shows_commands_that_work_and_ends_with_its_terminal(self):
         here, there = pty.openpty()
-        any_ports = {f"FLOTILLA_LISTEN__{port}": "127.0.0.1:0" for port in ("CLIENT", "PEER", "HTTP")}
         process = subprocess.Popen(
             # The terminal is its own, as that of a shell would be.
-            ["env", "--default-signal=HUP", "setsid", "--ctty", "--wait", FLOTILLAD, "--dev"],
-            env={**os.environ, **any_ports},
+            ["env", "--default-signal=HUP", "setsid", "--ctty", "--wait", FLOTILLAD, "--dev", "--dev-port", "0"],
             stdin=there,
             stdout=there,
             stderr=subprocess.DEVNULL,
@@ -125,6 +123,7 @@ class DevTest(unittest.TestCase):
             directory = re.search(r"data in (\S+),", shown)[1]
             commands = re.findall(r"^  (.*flotilla -b .*?)\r?$", shown, re.M)
             self.assertEqual(len(commands), 3, shown)
+            self.assertNotRegex(shown, r":965\d\b")
             environment = {**os.environ, "PATH": f"{os.path.dirname(FLOTILLA)}:{os.environ['PATH']}"}
             said = [subprocess.check_output(command, shell=True, text=True, env=environment) for command in commands]
             self.assertIn("hello, world", said[-1])

@@ -119,6 +119,7 @@ void ClusterCalls::AnswerHealthIfComplete(uint64_t id, const HealthInputs& input
     view.obstacles = Obstacles(member_.image());
     view.forecasts = ForecastDisks(member_.image(), view.reports, member_.controller.growth());
   } else {
+    view.reports = {{member_.self, view.reports[member_.self]}};
     view.reports[member_.self].warnings = warnings_();
   }
   member_.board.Answer(id, JudgeHealth(view));

@@ -39,7 +39,8 @@ void JudgeNodes(const HealthView& view, v1::GetHealthResponse* health, std::vect
     health->set_nodes(health->nodes() + 1);
     TellMode(*node, problems);
     if (node->alive) {
-      health->set_nodes_alive(health->nodes_alive() + 1);
+      // Only a controller records failures. Without one, only the responding node is known to be alive.
+      if (view.controller.value() != 0 || view.reports.contains(id)) health->set_nodes_alive(health->nodes_alive() + 1);
     } else {
       problems->push_back(Problem(v1::HEALTH_STATUS_WARNING, "NODE_DEAD",
                                   "node " + std::to_string(id.value()) + " (" + node->description.name + ", " +

@@ -34,6 +34,9 @@ constexpr raft::Tick kKeyReadMarginTicks = 2;
 // Token prefixes: of a page, and of a part of a page that is forwarded to a leader.
 constexpr std::string_view kAfterKey = "key:";
 constexpr std::string_view kOfPartition = "partition:";
+// A page's token ends with this and the topic's id. Below kOfTopicLevel, the next page may be asked of a node that refuses it.
+constexpr char kOfTopic = '@';
+constexpr uint32_t kOfTopicLevel = 9;
 
 std::string ToHex(std::string_view bytes) {
   constexpr std::string_view kDigits = "0123456789abcdef";
@@ -226,7 +229,15 @@ void KeyCalls::Scan(uint64_t id, const v1::ScanRequest& request) {
                                                  std::to_string(kScanPageMax) + ", or 0 for " + std::to_string(kScanPageDefault))
                 .With("field", "page_size"));
   }
-  const std::optional<ScanPosition> position = ScanPositionOf(request.page_token());
+  const std::string_view token = request.page_token();
+  const size_t of_topic = std::min(token.find(kOfTopic), token.size());
+  const std::optional<ScanPosition> position = ScanPositionOf(token.substr(0, of_topic));
+  if (position && of_topic < token.size() && token.substr(of_topic + 1) != call->topic.ToString()) {
+    return member_.board.Fail(
+        id, Status(Reason::kInvalidArgument,
+                   "page_token is from a scan of another topic, or of this one before it was deleted; start again without it")
+                .With("field", "page_token"));
+  }
   if (!position || position->partition.has_value() != call->one_partition) {
     return member_.board.Fail(
         id, Status(Reason::kInvalidArgument, "page_token " + Quoted(request.page_token()) + " is not valid; pass next_page_token unchanged")
@@ -493,7 +504,8 @@ void KeyCalls::EndScan(uint64_t id, Call call) {
     return BeginScan(id);
   }
   v1::ScanResponse token;
-  if (page.upto) token.set_next_page_token(TokenAfterKey(*page.upto));
+  const bool names_topic = !call.one_partition && member_.image().feature_level() >= kOfTopicLevel;
+  if (page.upto) token.set_next_page_token(TokenAfterKey(*page.upto) + (names_topic ? kOfTopic + call.topic.ToString() : ""));
   token.AppendToString(&page.response);
   AnswerCounted(id, call, std::move(page.response));
 }

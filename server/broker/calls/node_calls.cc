@@ -103,12 +103,13 @@ void NodeCalls::Remove(uint64_t id, const v1::RemoveNodeRequest& request) {
 v1::Node NodeCalls::Describe(const metadata::Node& node, const std::map<NodeId, metadata::NodeReport>& reports) const {
   v1::Node described = DescribeNode(node);
   const auto report = reports.find(node.id);
-  if (report == reports.end()) return described;
   int64_t last_seen = 0;
   if (const std::optional<raft::Tick> heard = member_.controller.LastHeard(node.id)) {
     last_seen = member_.time.clock().WallMillis() - member_.time.Millis(member_.time.now() - std::min(*heard, member_.time.now()));
   }
-  AddReport(report->second, last_seen, &described);
+  if (report != reports.end()) AddReport(report->second, last_seen, &described);
+  // A node that does not report still has the replicas that the metadata assigns to it.
+  if (report == reports.end() || !node.alive) described.set_replica_count(static_cast<int32_t>(member_.image().LoadOf(node.id).replicas));
   return described;
 }
 

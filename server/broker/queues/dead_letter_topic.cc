@@ -66,7 +66,7 @@ v1::CreateTopicRequest DeadLetterTopicCreation(const std::string& name, const De
   request.mutable_topic()->set_name(name);
   request.set_partition_count(1);
   const uint32_t replicas = image.FindTopic(*needs.source_topics.begin())->replication_factor;
-  if (metadata::CheckReplicationFactor(replicas, image).ok()) request.set_replication_factor(static_cast<int32_t>(replicas));
+  if (metadata::CheckNewReplicas(replicas, image).ok()) request.set_replication_factor(static_cast<int32_t>(replicas));
   auto& config = *request.mutable_config();
   config[std::string(metadata::kTransactionsSetting)] = "true";
   config[std::string(metadata::kDeadLettersOfSetting)] = metadata::DeadLettersOfValue(least.sources);

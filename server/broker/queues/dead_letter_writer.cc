@@ -314,7 +314,7 @@ void DeadLetterWriter::ChangeTopic(const RoundPtr& round, std::string_view metho
     if (changed.ok()) return PrepareTopic(round);
     const Status& error = changed.status();
     const bool node_down = RefusalOf(error) == Refusal::kNotEnoughNodes;
-    const std::string why(node_down ? "a node is down; the letters are written when it is back" : error.message());
+    const std::string why(node_down ? "too many nodes are down; the letters are written when they are back" : error.message());
     Finish(round, Status(error.reason(), "the dead-letter topic cannot be created or altered: " + why));
   };
   context_.member.board.Begin(0, std::string("/flotilla.v1.AdminService/").append(method), request.SerializeAsString(), node, on_changed);

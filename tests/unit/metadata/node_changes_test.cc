@@ -106,12 +106,13 @@ TEST_F(NodeChangesTest, ANodeThatGoesGetsNothingNewAndIsDrained) {
 
 TEST_F(NodeChangesTest, ReplicationFactorsCountNodesThatTakeReplicas) {
   scene_.SetMode(4, NodeMode::kDecommissioning);
+  scene_.SetAlive(2, false);
   scene_.SetAlive(3, false);
   const Result<Decision> refused = scene_.TryCreate("logs", {.replication_factor = 3});
   EXPECT_EQ(ReasonOf(refused), "NOT_ENOUGH_NODES");
-  EXPECT_EQ(refused.status().Detail("live_nodes"), "2");
+  EXPECT_EQ(refused.status().Detail("live_nodes"), "1");
   EXPECT_THAT(TextOf(refused), HasSubstr("1 being decommissioned"));
-  // The default of 3 could be had when node 3 is back; with two nodes in use it never could.
+  // The default of 3 could be had when a node is back; with two nodes in use it never could.
   EXPECT_EQ(ReasonOf(scene_.TryCreate("logs")), "NOT_ENOUGH_NODES");
 }
 

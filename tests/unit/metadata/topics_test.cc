@@ -4,6 +4,7 @@
 #include "server/metadata/compacted_topics.h"
 #include "server/metadata/config_schema.h"
 #include "server/metadata/limits.h"
+#include "server/metadata/placement.h"
 #include "tests/unit/metadata/scene.h"
 
 namespace flotilla::metadata {
@@ -49,13 +50,26 @@ TEST_F(TopicsTest, AClusterOfOneNodeMakesOneReplica) {
 
 TEST_F(TopicsTest, ADeadNodeDoesNotSilentlyCostReplicas) {
   scene_.SetAlive(2, false);
+  scene_.Create("degraded", {.partitions = 4});
+  scene_.Create("single", {.partitions = 4, .replication_factor = 1});
+  EXPECT_EQ(scene_.image().LoadOf(NodeId{2}).replicas, 4U);
+  EXPECT_EQ(scene_.image().LoadOf(NodeId{2}).preferred_leaders, 0U);
+  scene_.SetAlive(3, false);
   const Result<Decision> refused = scene_.TryCreate("orders");
   EXPECT_EQ(ReasonOf(refused), "NOT_ENOUGH_NODES");
   EXPECT_EQ(TextOf(refused),
-            "replication factor 3 needs as many live nodes, there are 2 of 3; start more, or ask for fewer "
+            "replication factor 3 needs as many live nodes, there are 1 of 3; start more, or ask for fewer "
             "replicas");
   EXPECT_EQ(refused.status().Detail("replication_factor"), "3");
-  EXPECT_EQ(refused.status().Detail("live_nodes"), "2");
+  EXPECT_EQ(refused.status().Detail("live_nodes"), "1");
+}
+
+TEST_F(TopicsTest, DeadNodesDoNotStandInForALiveOneThatIsFull) {
+  const std::vector<PlacementNode> nodes = {{.id = NodeId{1}, .rack = "", .load = {}, .topic = {}},
+                                            {.id = NodeId{2}, .rack = "", .load = {.replicas = 1}, .topic = {}},
+                                            {.id = NodeId{3}, .rack = "", .load = {}, .topic = {}, .alive = false},
+                                            {.id = NodeId{4}, .rack = "", .load = {}, .topic = {}, .alive = false}};
+  EXPECT_EQ(PlaceReplicas(nodes, {.partitions = 2, .replication_factor = 3, .replicas_per_node_max = 2}).partitions.size(), 1U);
 }
 
 TEST_F(TopicsTest, IllegalNamesAreRefusedWithWhatIsWrong) {

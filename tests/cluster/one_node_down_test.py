@@ -1,0 +1,44 @@
+"""A new cluster of three nodes, one of which died before the first use of anything."""
+import json
+
+from copied_queues import Worker
+from nodes import wait_until
+from operations import Operations
+from scene import ClusterTest, main
+from secured import run_cli, said
+
+
+class OneNodeDownTest(ClusterTest):
+    def flotilla(self, command, **options):
+        return run_cli("-b", self.addresses, *command.split(), **options)
+
+    def test_everything_can_be_used_for_the_first_time_and_nothing_unknown_is_shown_as_a_number(self):
+        victim = self.cluster.node_with_id(Operations(self.cluster).controller())
+        first, second = (node for node in self.nodes if node is not victim)
+        self.addresses = f"{first.address},{second.address}"
+        victim.kill()
+
+        def dead():
+            nodes = json.loads(self.flotilla("node list -o json").stdout or "{}").get("nodes", [])
+            return [node["node_id"] for node in nodes if node["state"] == "NODE_STATE_DEAD"]
+
+        dead_id, = wait_until("the node is dead", dead)
+        said(self.flotilla("topic create jobs -p 1"))
+        said(self.flotilla("topic add-partitions jobs 2"))
+        self.assert_written(first.client.write("jobs", b"job"))
+        self.assertEqual(said(self.flotilla("consume jobs --group readers --until-end")), "job\n")
+        for command in ("kv put /a 1", "lock run /a/lock -- true"):
+            said(self.flotilla(command))
+        worker = Worker(first.client, "jobs")
+        worker.finish(reject=worker.take(1)[0])
+        self.assertRegex(self.flotilla(f"node remove {dead_id}").stderr, r"its [1-9]\d* replicas")
+
+        second.kill()
+        self.addresses = first.address
+        wait_until("there is no controller", lambda: "nodes ?/3  controller none" in self.flotilla("cluster health").stdout)
+        self.assertEqual(json.loads(self.flotilla("cluster health -o json").stdout)["nodes_alive"], 1)
+        self.cluster.heal()
+
+
+if __name__ == "__main__":
+    main()
