@@ -11,6 +11,7 @@ namespace {
 
 // Enough for several scrapers and probes.
 constexpr size_t kStatusConnectionsMax = 64;
+constexpr Duration kClusterKeysInterval = std::chrono::milliseconds(250);
 
 Result<client::ClientOptions> ClientOptionsOf(const GatewayConfig& settings) {
   client::ClientOptions options;
@@ -44,6 +45,7 @@ Result<std::unique_ptr<Gateway>> Gateway::Open(EventLoop& loop, const GatewayCon
   Result<client::ClientOptions> client_options = ClientOptionsOf(settings);
   if (!client_options.ok()) return client_options.status();
   std::unique_ptr<Gateway> opened(new Gateway(loop, settings, *std::move(client_options)));
+  FLOTILLA_RETURN_IF_ERROR(opened->WatchClusterKeys());
   FLOTILLA_RETURN_IF_ERROR(opened->OpenListeners());
   return opened;
 }
@@ -51,14 +53,27 @@ Result<std::unique_ptr<Gateway>> Gateway::Open(EventLoop& loop, const GatewayCon
 Gateway::Gateway(EventLoop& loop, GatewayConfig settings, client::ClientOptions client_options)
     : loop_(loop),
       config_(std::move(settings)),
-      client_(std::move(client_options)),
-      nodes_(loop, client_),
+      client_(std::make_unique<client::Client>(std::move(client_options))),
+      nodes_(loop, *client_),
       cluster_(loop, nodes_),
       metadata_(loop, cluster_),
       http_backend_(loop, cluster_, metadata_),
       http_authenticator_(loop, config_.http, http_backend_),
       pages_({static_cast<http::MetricSource*>(this)}, {static_cast<http::ReadinessSource*>(this)}),
       status_server_(loop, pages_) {}
+
+Status Gateway::WatchClusterKeys() {
+  const client::TlsOptions& options = config_.cluster_tls;
+  if (options.ca_file.empty()) return {};
+  const tls::KeyFiles files = {.authorities = options.ca_file, .certificate = options.cert_file, .key = options.key_file};
+  const tls::KeyFiles names = {.authorities = "cluster.ca", .certificate = "cluster.cert", .key = "cluster.key"};
+  Result<std::unique_ptr<tls::KeyWatch>> watch = tls::KeyWatch::Open(files, tls::Use::kClient, names, loop_.clock());
+  if (!watch.ok()) return watch.status();
+  cluster_key_watch_ = *std::move(watch);
+  cluster_keys_ = cluster_key_watch_->keys();
+  cluster_key_watcher_ = StartReloadThread([this] { cluster_key_watch_->Look(); });
+  return {};
+}
 
 Status Gateway::OpenListeners() {
   if (config_.tls.enabled()) {
@@ -97,6 +112,7 @@ Task<void> Gateway::Run(const ServiceManager& manager, std::ostream& out) {
   const std::stop_token stop = stop_.get_token();
   TaskGroup background(loop_);
   background.Spawn(nodes_.Monitor(stop));
+  if (cluster_key_watch_ != nullptr) background.Spawn(ReloadClusterKeys());
   background.Spawn(metadata_.lagging_replicas().Maintain(stop));
   if (status_listener_ != nullptr) {
     LOG(INFO) << "serving metrics: address=" << config::ToString(status_listener_->address());
@@ -153,6 +169,23 @@ Task<void> Gateway::ServeHttp() {
   co_await server.Drain();
 }
 
+// A client reads its TLS files only once, so new keys need a new client.
+Task<void> Gateway::ReloadClusterKeys() {
+  const std::stop_token stop = stop_.get_token();
+  while (!stop.stop_requested()) {
+    co_await Sleep(loop_, kClusterKeysInterval, stop);
+    const std::shared_ptr<const tls::KeyMaterial> keys = cluster_key_watch_->keys();
+    if (keys == cluster_keys_) continue;
+    auto fresh = std::make_unique<client::Client>(client_->options());
+    // The files have changed again, and are invalid at the moment.
+    if (fresh->view().bootstrap().empty()) continue;
+    nodes_.ReplaceClient(*fresh);
+    client_ = std::move(fresh);
+    cluster_keys_ = keys;
+    LOG(INFO) << "reconnecting to the nodes with new TLS keys";
+  }
+}
+
 Task<void> Gateway::FeedWatchdog(const ServiceManager& manager, Duration interval) {
   const std::stop_token stop = stop_.get_token();
   while (!stop.stop_requested()) {
@@ -188,10 +221,20 @@ void Gateway::Collect(http::MetricWriter& writer) {
 }
 
 std::vector<http::ReadinessCheck> Gateway::Checks() {
+  const int64_t now_s = loop_.clock().WallMillis() / 1000;
   return {{.name = "registered",
            .ok = kafka_server_ != nullptr || http_server_ != nullptr,
            .reason = "waiting for the cluster; the log says why"},
-          {.name = "cluster", .ok = nodes_.AnyResponsive(), .reason = "no node responds"}};
+          {.name = "cluster", .ok = nodes_.AnyResponsive(), .reason = "no node responds"},
+          {.name = "credentials",
+           .ok = !nodes_.CredentialsRejected(),
+           .reason = "the nodes reject the gateway's credentials; the log says why"},
+          {.name = "cluster_certificate",
+           .ok = cluster_keys_ == nullptr || now_s < cluster_keys_->end_s,
+           .reason = "cluster.cert or cluster.ca has expired; replace the file"},
+          {.name = "certificate",
+           .ok = tls_ == nullptr || now_s < tls_->certificate_expiry_s(),
+           .reason = "tls.cert or tls.ca has expired; replace the file"}};
 }
 
 }  // namespace flotilla::gateway

@@ -5,6 +5,7 @@
 #include <ostream>
 #include <stop_token>
 #include <string>
+#include <thread>
 #include <vector>
 
 #include "client/gateway/config.h"
@@ -30,11 +31,13 @@ class Gateway final : private http::MetricSource, private http::ReadinessSource 
 
  private:
   Gateway(EventLoop& loop, GatewayConfig settings, client::ClientOptions client_options);
+  Status WatchClusterKeys();
   Status OpenListeners();
   Status OpenListener(ListenerOptions options, std::unique_ptr<Listener>& listener);
   Task<client::Error> JoinCluster();
   Task<void> Serve(const ServiceManager& manager, std::ostream& out);
   Task<void> ServeHttp();
+  Task<void> ReloadClusterKeys();
   Task<void> FeedWatchdog(const ServiceManager& manager, Duration interval);
   std::string ReadyLine() const;
 
@@ -44,7 +47,7 @@ class Gateway final : private http::MetricSource, private http::ReadinessSource 
   EventLoop& loop_;
   const GatewayConfig config_;
   std::stop_source stop_;
-  client::Client client_;
+  std::unique_ptr<client::Client> client_;  // replaced when its TLS files change
   NodePool nodes_;
   Cluster cluster_;
   MetadataCache metadata_;
@@ -60,6 +63,10 @@ class Gateway final : private http::MetricSource, private http::ReadinessSource 
   std::unique_ptr<kafka::Server> kafka_server_;  // null until the gateway has joined the cluster
   std::unique_ptr<web::Server> http_server_;     // the same
   client::Error failure_;
+
+  std::unique_ptr<tls::KeyWatch> cluster_key_watch_;      // null without cluster.ca
+  std::shared_ptr<const tls::KeyMaterial> cluster_keys_;  // those of `client_`
+  std::jthread cluster_key_watcher_;                      // last, so that it is joined first
 };
 
 }  // namespace flotilla::gateway

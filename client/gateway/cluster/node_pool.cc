@@ -67,15 +67,30 @@ Task<void> NodePool::Monitor(std::stop_token stop) {
 
 bool NodePool::AnyResponsive() const { return IsResponsive(Choose("")); }
 
+bool NodePool::CredentialsRejected() const {
+  const auto accepts = [](const auto& entry) { return entry.second.responsive && !entry.second.rejects_credentials; };
+  const auto rejects = [](const auto& entry) { return entry.second.rejects_credentials; };
+  return std::ranges::any_of(nodes_, rejects) && std::ranges::none_of(nodes_, accepts);
+}
+
+void NodePool::ReplaceClient(client::Client& client) {
+  // The bootstrap nodes may be down, so the new client starts with the discovered ones too.
+  std::vector<std::string> discovered = view().Addresses();
+  for (const std::string& address : view().bootstrap()) std::erase(discovered, address);
+  client.view().SetVerified(std::move(discovered));
+  client_ = &client;
+  for (auto& [address, node] : nodes_) node.connections.clear();
+}
+
 std::string NodePool::Choose(const std::string& preferred) const {
   if (!preferred.empty() && IsResponsive(preferred)) return preferred;
-  const std::vector<std::string> addresses = client_.view().Addresses();
+  const std::vector<std::string> addresses = client_->view().Addresses();
   const auto found = std::find_if(addresses.begin(), addresses.end(), [this](const std::string& one) { return IsResponsive(one); });
   return found != addresses.end() ? *found : addresses.front();
 }
 
 std::string NodePool::LeaderOf(std::string_view topic, int32_t partition) const {
-  return Choose(client_.view().AddressFor(topic, partition));
+  return Choose(client_->view().AddressFor(topic, partition));
 }
 
 Task<client::Result<Bytes>> NodePool::Attempt(std::string address, const RawRequest& request, Caller& caller, Duration timeout) {
@@ -104,7 +119,11 @@ std::shared_ptr<client::Connection> NodePool::Lease(const std::string& address) 
   for (const std::shared_ptr<client::Connection>& connection : connections) {
     if (connection.use_count() <= kCallsPerConnectionMax) return connection;
   }
-  return connections.emplace_back(client_.NewConnection(address));
+  return connections.emplace_back(client_->NewConnection(address));
+}
+
+bool NodePool::IsCurrent(const std::string& address, const std::shared_ptr<client::Connection>& connection) {
+  return std::ranges::count(nodes_[address].connections, connection) > 0;
 }
 
 Task<void> NodePool::Probe(std::string address, std::stop_token stop) {
@@ -125,6 +144,10 @@ Task<void> NodePool::Probe(std::string address, std::stop_token stop) {
     LOG_IF(INFO, responsive) << "node responds again: address=" << address;
     LOG_IF(WARNING, !responsive) << "node does not respond: address=" << address << " error=" << error;
   }
+  const bool rejected = error.code() == client::ErrorCode::kUnauthenticated;
+  LOG_IF(ERROR, rejected && !node.rejects_credentials)
+      << "node rejects the gateway's credentials: address=" << address << " error=" << error;
+  node.rejects_credentials = rejected;
   if (timed_out && AnyResponsive()) std::exchange(node.failover, std::stop_source()).request_stop();
 }
 
@@ -135,9 +158,9 @@ bool NodePool::IsResponsive(const std::string& address) const {
 
 // After its first success the client repeats the discovery by itself.
 void NodePool::StartDiscovery() {
-  client::Discovery& discovery = client_.discovery();
+  client::Discovery& discovery = client_->discovery();
   if (discovery.refresh_at() != MonotonicTime::max()) return;
-  client_.Post([&discovery] { (void)discovery.Fetch(std::nullopt, kProbeInterval); });  // the probes report an outage
+  client_->Post([&discovery] { (void)discovery.Fetch(std::nullopt, kProbeInterval); });  // the probes report an outage
 }
 
 }  // namespace flotilla::gateway

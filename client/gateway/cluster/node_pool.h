@@ -26,25 +26,31 @@ struct RawRequest {
 
 class NodePool {
  public:
-  // `loop` and `client` outlive the pool.
-  NodePool(EventLoop& loop, client::Client& client) : loop_(loop), client_(client) {}
+  // `loop` outlives the pool, and `client` does unless it is replaced.
+  NodePool(EventLoop& loop, client::Client& client) : loop_(loop), client_(&client) {}
 
   // Probes every node once a second until `stop`.
   Task<void> Monitor(std::stop_token stop);
   bool AnyResponsive() const;
+  // True if every node that responds rejects the gateway's credentials.
+  bool CredentialsRejected() const;
+  // New calls use the TLS keys of `client`. Calls in flight finish on their connections, which do not need the previous client.
+  void ReplaceClient(client::Client& client);
 
   // `preferred` if that node responds, else another node. `preferred` may be "".
   std::string Choose(const std::string& preferred) const;
   // The partition's leader if it is known and responds, else another node, which forwards.
   std::string LeaderOf(std::string_view topic, int32_t partition) const;
   // Learns leaders from responses.
-  client::ClusterView& view() { return client_.view(); }
+  client::ClusterView& view() { return client_->view(); }
 
   // One call to one node. CANCELLED after `caller.stop`; CONNECTION_LOST if the node freezes. `request` and `caller` outlive the task.
   Task<client::Result<Bytes>> Attempt(std::string address, const RawRequest& request, Caller& caller, Duration timeout);
 
   // A connection with capacity for another call or stream. Hold the pointer until that has ended, on the event loop thread.
   std::shared_ptr<client::Connection> Lease(const std::string& address);
+  // False: the leased connection belongs to a client that was replaced.
+  bool IsCurrent(const std::string& address, const std::shared_ptr<client::Connection>& connection);
   // Requested when the node stops responding while another node responds.
   std::stop_token FailoverToken(const std::string& address) { return nodes_[address].failover.get_token(); }
 
@@ -53,6 +59,7 @@ class NodePool {
     std::vector<std::shared_ptr<client::Connection>> connections;
     std::stop_source failover;
     bool responsive = true;  // until a probe fails
+    bool rejects_credentials = false;
     bool probing = false;
   };
 
@@ -61,7 +68,7 @@ class NodePool {
   void StartDiscovery();
 
   EventLoop& loop_;
-  client::Client& client_;
+  client::Client* client_;  // never null
   std::map<std::string, Node> nodes_;
 };
 

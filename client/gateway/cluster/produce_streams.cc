@@ -31,7 +31,10 @@ class ProduceStreams::NodeStream : public std::enable_shared_from_this<NodeStrea
     connection_ = nodes_.Lease(address_);
     stream_ = connection_->Open("/flotilla.v1.ProduceService/ProduceStream", metadata, std::make_shared<Events>(loop_, weak_from_this()));
   }
-  bool IsOpenFor(const Caller& caller) const { return stream_ != nullptr && user_ == caller.user; }
+  // A stream with replaced TLS keys stays in use while it has requests in flight, which a new stream could overtake.
+  bool IsOpenFor(const Caller& caller) const {
+    return stream_ != nullptr && user_ == caller.user && (!pending_.empty() || nodes_.IsCurrent(address_, connection_));
+  }
 
   // The stream is open. `call` outlives the task.
   Task<ProduceOutcome> Exchange(const ProduceCall& call, std::stop_token stop, MonotonicTime deadline) {

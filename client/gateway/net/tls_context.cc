@@ -60,6 +60,13 @@ void SetProtocolOptions(SSL_CTX* context) {
   SSL_CTX_set_mode(context, SSL_MODE_RELEASE_BUFFERS | SSL_MODE_ENABLE_PARTIAL_WRITE);
 }
 
+void RunReloadThread(const std::stop_token& stop, const std::function<void()>& reload) {
+  std::mutex mutex;
+  std::condition_variable_any stopped;
+  std::unique_lock lock(mutex);
+  while (!stopped.wait_for(lock, stop, kReloadInterval, [&stop] { return stop.stop_requested(); })) reload();
+}
+
 }  // namespace
 
 void SslDeleter::operator()(ssl_st* ssl) const { SSL_free(ssl); }
@@ -75,7 +82,10 @@ Result<std::unique_ptr<TlsContext>> TlsContext::Open(const TlsSettings& settings
   if (!trust.ok()) return trust.status();
   context->trust_ = *std::move(trust);
   FLOTILLA_RETURN_IF_ERROR(context->LoadKeys());
-  context->watcher_ = std::jthread([self = context.get()](const std::stop_token& stop) { self->WatchFiles(stop); });
+  context->watcher_ = StartReloadThread([self = context.get()] {
+    self->watch_->Look();
+    self->trust_->Look();
+  });
   return context;
 }
 
@@ -98,15 +108,7 @@ Status TlsContext::LoadKeys() {
   return {};
 }
 
-void TlsContext::WatchFiles(const std::stop_token& stop) {
-  std::mutex mutex;
-  std::condition_variable_any stopped;
-  std::unique_lock lock(mutex);
-  while (!stopped.wait_for(lock, stop, kReloadInterval, [&stop] { return stop.stop_requested(); })) {
-    watch_->Look();
-    trust_->Look();
-  }
-}
+std::jthread StartReloadThread(std::function<void()> reload) { return std::jthread(RunReloadThread, std::move(reload)); }
 
 std::string TakeOpenSslError() {
   const char* reason = ERR_reason_error_string(ERR_get_error());

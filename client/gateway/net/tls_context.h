@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
 #include <thread>
@@ -47,7 +48,6 @@ class TlsContext {
  private:
   explicit TlsContext(ClientAuth client_auth) : client_auth_(client_auth) {}
   Status LoadKeys();
-  void WatchFiles(const std::stop_token& stop);
 
   const ClientAuth client_auth_;
   std::unique_ptr<tls::KeyWatch> watch_;
@@ -56,6 +56,9 @@ class TlsContext {
   std::unique_ptr<ssl_ctx_st, SslDeleter> context_;
   std::jthread watcher_;  // last, so that it is joined first
 };
+
+// Calls `reload` once a second until the thread is destroyed.
+std::jthread StartReloadThread(std::function<void()> reload);
 
 // Returns OpenSSL's oldest queued error as text, and clears the queue.
 std::string TakeOpenSslError();
