@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <cerrno>
 #include <cstring>
+#include <fstream>
 #include <memory>
 #include <utility>
 
@@ -13,13 +14,14 @@
 #include "client/cli/files.h"
 #include "client/cli/health_hints.h"
 #include "client/cli/produce_outcome.h"
-#include "client/text/record_text.h"
 #include "client/cli/session.h"
-#include "client/text/text.h"
-#include "client/text/text_input.h"
 #include "client/cli/usage_errors.h"
 #include "client/cpp/producer.h"
 #include "client/cpp/queue.h"
+#include "client/text/encoding.h"
+#include "client/text/record_text.h"
+#include "client/text/text.h"
+#include "client/text/text_input.h"
 
 namespace flotilla::cli {
 namespace {
@@ -188,13 +190,17 @@ client::Error SendInputs(Session& session, const std::vector<std::string>& input
 }
 
 // Before anything is sent: else the files before the wrong one would be written twice, in the end.
-client::Error CheckInputs(const std::vector<std::string>& inputs) {
+client::Error CheckInputs(const std::vector<std::string>& inputs, bool raw) {
   for (const std::string& name : inputs) {
-    struct stat found {};
+    struct stat found{};
     if (name.empty()) continue;
     const bool is_there = ::stat(name.c_str(), &found) == 0 && ::access(name.c_str(), R_OK) == 0;
     if (!is_there) return Unusable("cannot read the file '" + name + "': " + std::strerror(errno));
     if (S_ISDIR(found.st_mode)) return Unusable("'" + name + "' is a directory; name the files in it");
+    if (raw || !S_ISREG(found.st_mode)) continue;  // a pipe can be read only once
+    std::string head(kMagicBytesMax, '\0');
+    std::ifstream(name, std::ios::binary).read(head.data(), kMagicBytesMax);
+    if (const std::string problem = CompressionProblem(head); !problem.empty()) return Unusable("'" + name + "' is " + problem);
   }
   return {};
 }
@@ -213,7 +219,7 @@ int Produce(Session& session, const ProduceOptions& options) {
   }
   std::vector<std::string> inputs = options.files.empty() ? std::vector<std::string>{"-"} : options.files;
   std::replace(inputs.begin(), inputs.end(), std::string("-"), std::string());  // the standard input has no name
-  if (const client::Error error = CheckInputs(inputs); !error.ok()) return session.Fail(error);
+  if (const client::Error error = CheckInputs(inputs, options.raw); !error.ok()) return session.Fail(error);
   ProduceOutcome outcome(inputs);
   client::ProducerOptions producer_options{.topic = options.topic,
                                            .acks = options.acks,

@@ -13,6 +13,7 @@ set_source_files_properties(net/event_loop.cc PROPERTIES SKIP_UNITY_BUILD_INCLUS
 flotilla_library(
   flotilla_gateway_net
   SOURCES net/event_loop.cc
+          net/http_syntax.cc
           net/listener.cc
           net/memory_budget.cc
           net/peer_certificate.cc

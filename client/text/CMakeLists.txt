@@ -3,6 +3,6 @@ find_package(nlohmann_json REQUIRED)
 
 flotilla_library(
   flotilla_text
-  SOURCES record_text.cc text.cc text_input.cc
+  SOURCES encoding.cc json_text.cc record_text.cc text.cc text_input.cc
   PUBLIC flotilla_client
   PRIVATE nlohmann_json::nlohmann_json)

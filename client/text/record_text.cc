@@ -1,10 +1,12 @@
 #include "client/text/record_text.h"
 
 #include <algorithm>
+#include <charconv>
 #include <limits>
 #include <nlohmann/json.hpp>
 #include <ostream>
 
+#include "client/text/json_text.h"
 #include "client/text/text.h"
 
 namespace flotilla::cli {
@@ -26,121 +28,70 @@ Json BytesJson(const std::optional<std::string_view>& bytes, size_t truncate_byt
   return std::string(bytes->substr(0, size));
 }
 
-// --- JSON as it is written. A value that is embedded is stored as its text was, which no parser gives back: numbers would lose
-// digits. Everything here takes valid JSON.
-
-constexpr std::string_view kJsonSpace = " \t\r\n";
-
-// Where the value ends that begins at `from`.
-size_t EndOfValue(std::string_view json, size_t from) {
-  size_t depth = 0;
-  bool in_string = false;
-  for (size_t i = from; i < json.size(); ++i) {
-    const char c = json[i];
-    if (in_string) {
-      if (c == '\\') ++i;
-      in_string = c != '"';
-      if (!in_string && depth == 0) return i + 1;
-      continue;
-    }
-    switch (c) {
-      case '"': in_string = true; break;
-      case '{':
-      case '[': ++depth; break;
-      case '}':
-      case ']':
-        if (depth == 0) return i;
-        if (--depth == 0) return i + 1;
-        break;
-      default:
-        if (depth == 0 && (c == ',' || c == ':' || kJsonSpace.find(c) != std::string_view::npos)) return i;
-    }
-  }
-  return json.size();
-}
-
-// The values in an array, and names and values in turn in an object.
-std::vector<std::string_view> ItemsOf(std::string_view json) {
-  std::vector<std::string_view> items;
-  for (size_t at = json.find_first_of("{[") + 1; at < json.size();) {
-    const char c = json[at];
-    if (c == '}' || c == ']') break;
-    if (c == ',' || c == ':' || kJsonSpace.find(c) != std::string_view::npos) {
-      ++at;
-      continue;
-    }
-    const size_t end = EndOfValue(json, at);
-    items.push_back(json.substr(at, end - at));
-    at = end;
-  }
-  return items;
-}
-
-std::string StringFrom(std::string_view json) {
-  if (json.find('\\') == std::string_view::npos) return std::string(json.substr(1, json.size() - 2));
-  return Json::parse(json).get<std::string>();
-}
+// --- Parsing. These functions take valid JSON.
 
 client::Result<std::optional<std::string>> BytesFrom(std::string_view json) {
   if (json == "null") return std::optional<std::string>();
-  if (json.front() == '"') return std::optional(StringFrom(json));
-  if (json.front() == '{') {
-    const auto items = ItemsOf(json);
-    if (items.size() == 2 && items[0] == "\"base64\"" && items[1].front() == '"') {
-      auto bytes = FromBase64(StringFrom(items[1]));
-      if (!bytes) return Invalid("'" + Excerpt(StringFrom(items[1])) + "' is not base64");
+  if (json.front() == '"') return std::optional(DecodeJsonString(json));
+  if (JsonItems items(json); json.front() == '{' && items.Next() == "\"base64\"") {
+    const std::string_view value = items.Next().value_or("");
+    if (value.starts_with('"') && !items.Next()) {
+      const std::string text = DecodeJsonString(value);
+      auto bytes = FromBase64(text);
+      if (!bytes) return Invalid("'" + Excerpt(text) + "' is not base64");
       return std::optional(std::move(*bytes));
     }
   }
   return std::optional(std::string(json));
 }
 
-std::optional<int64_t> NumberFrom(std::string_view text, int64_t min, int64_t max) {
-  // Parsing an object takes quadratic time in its keys, and stack in proportion to its depth.
-  if (text.front() == '{' || text.front() == '[') return std::nullopt;
-  const Json json = Json::parse(text);
-  if (!json.is_number_integer()) return std::nullopt;
-  if (json.is_number_unsigned() && json.get<uint64_t>() > static_cast<uint64_t>(max)) return std::nullopt;
-  const auto number = json.get<int64_t>();
+std::optional<int64_t> NumberFrom(std::string_view json, int64_t min, int64_t max) {
+  int64_t number = 0;
+  const auto [end, error] = std::from_chars(json.data(), json.data() + json.size(), number);
+  if (error != std::errc() || end != json.data() + json.size()) return std::nullopt;
   return min <= number && number <= max ? std::optional(number) : std::nullopt;
 }
 
-client::Error TakeHeader(std::string key, std::string_view value, OwnedRecord* record) {
+client::Error TakeHeader(std::string_view key, std::string_view value, OwnedRecord* record) {
   auto bytes = BytesFrom(value);
   if (!bytes.ok()) return bytes.error();
-  record->headers.emplace_back(std::move(key), *std::move(bytes));
+  record->headers.emplace_back(DecodeJsonString(key), *std::move(bytes));
   return {};
+}
+
+// {"key":..,"value":..}
+client::Error TakeHeaderObject(std::string_view json, OwnedRecord* record) {
+  std::string_view key;
+  std::string_view value = R"("")";
+  for (JsonItems fields(json.front() == '{' ? json : "{}"); const auto name = fields.Next();) {
+    const std::string_view field = fields.Next().value_or("");
+    if (name == "\"key\"" && field.starts_with('"')) key = field;
+    if (name == "\"value\"") value = field;
+  }
+  return key.empty() ? Invalid("a header needs a key that is a string") : TakeHeader(key, value, record);
 }
 
 client::Error TakeHeaders(std::string_view json, OwnedRecord* record) {
-  if (json.front() != '{' && json.front() != '[') return Invalid("headers are an object, or an array of {\"key\",\"value\"}");
-  const auto items = ItemsOf(json);
   // Far above the nodes' limit, which they report themselves. A header takes many times its text in memory.
   constexpr size_t kHeadersMax = 10'000;
-  const size_t count = json.front() == '{' ? items.size() / 2 : items.size();
+  const bool is_object = json.front() == '{';
+  if (!is_object && json.front() != '[') return Invalid("headers are an object, or an array of {\"key\",\"value\"}");
+  size_t count = 0;
+  for (JsonItems items(json); items.Next();) ++count;
+  if (is_object) count /= 2;
   if (count > kHeadersMax) return Invalid("the record has too many headers: " + std::to_string(count));
-  if (json.front() == '{') {
-    for (size_t i = 0; i < items.size(); i += 2) {
-      if (client::Error error = TakeHeader(StringFrom(items[i]), items[i + 1], record); !error.ok()) return error;
-    }
-    return {};
-  }
-  for (const std::string_view header : items) {
-    std::optional<std::string> key;
-    std::string_view value = R"("")";
-    const auto fields = header.front() == '{' ? ItemsOf(header) : std::vector<std::string_view>();
-    for (size_t i = 0; i < fields.size(); i += 2) {
-      if (fields[i] == "\"key\"" && fields[i + 1].front() == '"') key = StringFrom(fields[i + 1]);
-      if (fields[i] == "\"value\"") value = fields[i + 1];
-    }
-    if (!key) return Invalid("a header needs a key that is a string");
-    if (client::Error error = TakeHeader(*std::move(key), value, record); !error.ok()) return error;
+  for (JsonItems items(json); const auto item = items.Next();) {
+    client::Error error = is_object ? TakeHeader(*item, items.Next().value_or(""), record) : TakeHeaderObject(*item, record);
+    if (!error.ok()) return error;
   }
   return {};
 }
 
-// What is wrong with a line that is no JSON object, and what to do about it.
-client::Error NoObject(std::string_view line) {
+// As seconds these are the years 1973 to 2286. As milliseconds they are January to April 1970.
+bool LooksLikeSeconds(int64_t timestamp) { return timestamp >= 100'000'000 && timestamp < 10'000'000'000; }
+
+// OK if the line is one JSON object. An error says what to do about it.
+client::Error CheckJsonObject(std::string_view line) {
   if (!IsUtf8(line)) {
     size_t good = 0;
     while (good < line.size() && static_cast<unsigned char>(line[good]) < 0x80) ++good;
@@ -152,18 +103,15 @@ client::Error NoObject(std::string_view line) {
     return Invalid("a JSON array, where each line is an object; jq -c '.[]' makes lines of an array: " + Excerpt(line));
   }
   if (first == std::string_view::npos || line[first] != '{') return Invalid("not a JSON object: " + Excerpt(line));
-  try {
-    [[maybe_unused]] const Json parsed = Json::parse(line);
-  } catch (const Json::parse_error& error) {
-    if (error.byte > line.size()) {
-      return Invalid("the JSON object does not end on its line; jq -c . puts each object on a line: " + Excerpt(line));
-    }
-    const size_t at = error.byte > 0 ? error.byte - 1 : 0;
-    return Invalid("invalid JSON from character " + std::to_string(at + 1) + " on: " + Excerpt(line.substr(at)));
-  } catch (const Json::exception&) {
+  const std::optional<JsonError> error = FindJsonError(line);
+  if (!error) return {};
+  if (error->number_too_large) {
     return Invalid("a number in it is larger than any that JSON libraries read; write it as a string: " + Excerpt(line));
   }
-  return Invalid("not a JSON object: " + Excerpt(line));
+  if (error->position == line.size()) {
+    return Invalid("the JSON object does not end on its line; jq -c . puts each object on a line: " + Excerpt(line));
+  }
+  return Invalid("invalid JSON from character " + std::to_string(error->position + 1) + " on: " + Excerpt(line.substr(error->position)));
 }
 
 }  // namespace
@@ -235,17 +183,16 @@ std::string RecordJson(std::string_view topic, int32_t partition, const client::
     json["truncated"] = true;
     json["value_size"] = record.value().value_or("").size();
   }
-  return json.dump(-1, ' ', false, Json::error_handler_t::replace);
+  return EscapeLineSeparators(json.dump(-1, ' ', false, Json::error_handler_t::replace));
 }
 
 client::Result<OwnedRecord> ParseRecordJson(std::string_view line) {
-  const size_t first = line.find_first_not_of(kJsonSpace);
-  if (first == std::string_view::npos || line[first] != '{' || !Json::accept(line)) return NoObject(line);
+  if (client::Error error = CheckJsonObject(line); !error.ok()) return error;
   OwnedRecord record;
-  const auto items = ItemsOf(line);
-  for (size_t i = 0; i < items.size(); i += 2) {
-    const std::string name = StringFrom(items[i]);
-    const std::string_view field = items[i + 1];
+  bool has_offset = false;
+  for (JsonItems items(line); const auto quoted_name = items.Next();) {
+    const std::string name = DecodeJsonString(*quoted_name);
+    const std::string_view field = items.Next().value_or("");
     if (name == "key" || name == "value") {
       auto bytes = BytesFrom(field);
       if (!bytes.ok()) return bytes.error();
@@ -262,9 +209,15 @@ client::Result<OwnedRecord> ParseRecordJson(std::string_view line) {
       }
       if (is_time) record.timestamp_ms = *number;
       else record.partition = static_cast<int32_t>(*number);
-    } else if (name != "topic" && name != "offset") {
+    } else if (name == "offset") {
+      has_offset = true;
+    } else if (name != "topic") {
       return Invalid("unknown field '" + Excerpt(name) + "'; there are key, value, headers, timestamp_ms and partition");
     }
+  }
+  // A line with an offset is the copy of a stored record, whose timestamp may be anything.
+  if (const int64_t timestamp = record.timestamp_ms.value_or(0); !has_offset && LooksLikeSeconds(timestamp)) {
+    return Invalid("timestamp_ms " + WrongTime(std::to_string(timestamp)));
   }
   return record;
 }

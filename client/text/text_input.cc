@@ -4,6 +4,7 @@
 #include <cstring>
 #include <utility>
 
+#include "client/text/encoding.h"
 #include "client/text/text.h"
 
 namespace flotilla::cli {
@@ -15,23 +16,6 @@ constexpr size_t kMarkBytesMax = 4;
 
 client::Error TextInputError(std::string message) {
   return client::Error(client::ErrorCode::kInvalidArgument, "USAGE", client::Retry::kNever, std::move(message));
-}
-
-void AppendUtf8(uint32_t point, std::string* out) {
-  const auto put = [out](uint32_t byte) { out->push_back(static_cast<char>(byte)); };
-  if (point < 0x80) return put(point);
-  if (point < 0x800) {
-    put(0xc0 | point >> 6);
-  } else {
-    if (point < 0x10000) {
-      put(0xe0 | point >> 12);
-    } else {
-      put(0xf0 | point >> 18);
-      put(0x80 | (point >> 12 & 0x3f));
-    }
-    put(0x80 | (point >> 6 & 0x3f));
-  }
-  put(0x80 | (point & 0x3f));
 }
 
 }  // namespace
@@ -47,6 +31,9 @@ client::Result<std::optional<std::string_view>> TextInput::Next() {
     if (text_.size() > kLineBytesMax) return SkipLongLine();
     const size_t seen = text_.size();
     if (!Fill()) return LastLine();
+    if (const std::string problem = line_number_ == 0 && !options_.raw ? CompressionProblem(text_) : ""; !problem.empty()) {
+      return TextInputError((source_.name.empty() ? "the input" : "'" + source_.name + "'") + " is " + problem);
+    }
     end = text_.find('\n', seen);
   }
   ++line_number_;
@@ -169,27 +156,8 @@ void TextInput::Decode() {
     undecoded_.clear();
     return;
   }
-  const size_t high = encoding_ == Encoding::kUtf16Big ? 0 : 1;
-  const auto unit = [&](size_t at) {
-    return static_cast<uint32_t>(static_cast<unsigned char>(undecoded_[at + high]) << 8 |
-                                 static_cast<unsigned char>(undecoded_[at + 1 - high]));
-  };
-  size_t at = 0;
-  while (at + 2 <= undecoded_.size()) {
-    uint32_t point = unit(at);
-    size_t size = 2;
-    if (point >> 10 == 0xd800 >> 10) {  // a high surrogate
-      if (at + 4 > undecoded_.size()) break;
-      const uint32_t second = unit(at + 2);
-      if (second >> 10 == 0xdc00 >> 10) {
-        point = 0x10000 + ((point & 0x3ff) << 10 | (second & 0x3ff));
-        size = 4;
-      }
-    }
-    AppendUtf8(point, &text_);  // an unpaired surrogate becomes invalid UTF-8, which is reported with its line
-    at += size;
-  }
-  undecoded_.erase(0, at);
+  // An unpaired surrogate becomes invalid UTF-8, which is reported with its line.
+  undecoded_.erase(0, AppendFromUtf16(undecoded_, encoding_ == Encoding::kUtf16Big, text_));
 }
 
 }  // namespace flotilla::cli

@@ -1,5 +1,6 @@
 """The gateway's HTTP listener against real nodes: calls, errors, connections, limits, credentials and TLS."""
 import base64
+import email.utils
 import http.client
 import json
 import pathlib
@@ -7,6 +8,7 @@ import re
 import socket
 import ssl
 import subprocess
+import time
 
 from calls import TIMEOUT_S
 from flotilla.v1 import cluster_pb2, errors_pb2, security_pb2, security_pb2_grpc
@@ -132,6 +134,15 @@ class HttpApiTest(HttpCalls, GatewayScene):
         for section, name in re.findall(r'"#/components/(\w+)/([^"]+)"', response.body.decode()):
             self.assertIn(name, document["components"][section])
 
+    def test_openapi_has_the_comments_of_the_protos(self):
+        document = self.ok(self.request("GET", "/openapi.json"))
+        schemas = {name: schema for name, schema in document["components"]["schemas"].items() if name.startswith("flotilla.")}
+        self.assertEqual(schemas["flotilla.v1.Header"]["properties"]["value"]["description"], "The value. Any bytes.")
+        fields = {f"{name}.{key}": field for name, schema in schemas.items() for key, field in schema.get("properties", {}).items()}
+        self.assertEqual([name for name, field in {**schemas, **fields}.items() if "description" not in field or "$ref" in field], [])
+        self.assertIn("- `RETRY_SAFE`: ", schemas["flotilla.v1.Retry"]["description"])
+        self.assertTrue(document["paths"]["/flotilla.v1.GroupService/Poll"]["post"]["description"])
+
     def test_the_console_is_served_under_a_policy_and_revalidated(self):
         page = self.request("GET", "/")
         self.assertIn(b"console.js", page.body)
@@ -147,6 +158,18 @@ class HttpApiTest(HttpCalls, GatewayScene):
         chunked = HEALTH + b"Transfer-Encoding: chunked\r\n\r\n1\r\n{\r\n1\r\n}\r\n0\r\n\r\n"
         connection = self.open_socket(send=chunked + HEALTH + b"\r\n" + HEALTH.replace(b"1.1", b"1.0") + b"\r\n")
         self.assertEqual(connection.makefile("rb").read().count(b"HTTP/1.1 200 OK\r\n"), 3)
+
+    def test_both_listeners_take_absolute_targets_and_send_a_date(self):
+        for port, path in ((port_of(self.gateway), "/api/session"), (int(self.gateway.metrics_address.split(":")[1]), "/healthz")):
+            before = int(time.time())
+            response = self.request("GET", f"HTTP://127.0.0.1:{port}{path}", headers={"Host": "ignored.invalid"}, port=port)
+            self.assertEqual(response.status, 200, response.body)
+            date = email.utils.parsedate_to_datetime(response.headers["Date"])
+            self.assertEqual(email.utils.format_datetime(date, usegmt=True), response.headers["Date"])
+            self.assertTrue(before <= date.timestamp() <= time.time(), date)
+        self.assertIn(b"console.js", self.request("GET", "http://localhost").body)
+        self.assert_refused(self.request("GET", "http://other.invalid/", headers={"Host": "localhost"}), 403, "HOST_NOT_ALLOWED")
+        self.assert_refused(self.request("GET", "http://ann@localhost/"), 400, "INVALID_ARGUMENT", "absolute form")
 
     def test_expect_gets_100_or_the_refusal(self):
         connection = self.open_socket(send=HEALTH + b"Expect: 100-continue\r\nContent-Length: 2\r\n\r\n")

@@ -1,12 +1,16 @@
 """The gateway's routes under /topics/ against real nodes."""
 import concurrent.futures
+import gzip
 import json
+import pathlib
+import re
+import resource
 import subprocess
 import urllib.parse
 
 from gateway_scene import GatewayScene, SecuredGatewayScene
 from http_api_test import HTTP, HttpCalls, port_of
-from nodes import PATIENCE_S, wait_until
+from nodes import PATIENCE_S, SANITIZED, wait_until
 from open_transactions import TransactionalProducer
 from scene import long_scene, main
 
@@ -30,7 +34,8 @@ class RecordCalls(HttpCalls):
             page = self.get("records" + link)
             self.assertEqual(page.status, 200, page.body)
             values += [json.loads(line)["value"] for line in page.body.splitlines()]
-            if page.headers["Flotilla-End"] == "true":
+            self.assertEqual("Link" not in page.headers, page.headers["Flotilla-End"] == "true")
+            if "Link" not in page.headers:
                 return values
             link = page.headers["Link"][1:].split(">")[0]
 
@@ -41,7 +46,7 @@ class RecordCalls(HttpCalls):
         connection.request("GET", f"/topics/{self.topic}/records?{query}", headers={"Accept": "text/event-stream", **(headers or {})})
         response = connection.getresponse()
         self.addCleanup(response.close)
-        self.assertEqual((response.status, response.headers["Content-Type"]), (200, "text/event-stream"))
+        self.assertEqual((response.status, response.headers["Content-Type"]), (200, "text/event-stream; charset=utf-8"))
 
         def events():
             fields = {}
@@ -91,6 +96,88 @@ class HttpRecordsTest(RecordCalls, GatewayScene):
             self.assertEqual(self.ok(self.post(text.encode(encoding), headers=LINES))["acknowledged"], 2)
         self.ok(self.post(b'\xef\xbb\xbf{"id": 1.10}\r\n\r\n', "format=values", LINES))
         self.assertEqual(self.values(), ['{"id":12345678901234567890}', "é"] * 2 + ['{"id": 1.10}'])
+
+    def test_lines_and_calls_are_read_in_their_declared_charset(self):
+        self.create_topic()
+        line = '{"value":"Müller €"}'
+        charsets = {"windows-1252": "cp1252", '"ISO-8859-1"': "cp1252", "UTF-16LE": "utf-16-le", "utf-16": "utf-16-be", "utf8": "utf-8"}
+        for declared, codec in charsets.items():
+            headers = {"Content-Type": f"application/x-ndjson; charset={declared}"}
+            self.ok(self.post(line.encode(codec), headers=headers))
+            self.ok(self.post("Müller €".encode(codec), "format=values", headers))
+            body = '{"topic":{"name":"Müller"}}'.encode(codec)
+            response = self.call("AdminService/CreateTopic", body, {"Content-Type": f"application/json;charset={declared}"})
+            self.assertEqual(response.body, self.call("AdminService/CreateTopic", {"topic": {"name": "Müller"}}).body)
+        unknown = {"Content-Type": "application/x-ndjson; charset=koi8-r"}
+        self.assert_refused(self.post(b"\xe4\xc1", "format=values", unknown), 415, "UNSUPPORTED_MEDIA_TYPE", "koi8-r")
+        self.ok(self.post(b"ascii", "format=values", unknown))
+        utf16 = {"Content-Type": "application/x-ndjson; charset=utf-16le"}
+        self.assert_refused(self.post(b"a\0b", "format=values", utf16), 400, "INVALID_ARGUMENT", "not valid UTF-16")
+        self.assertEqual(self.values(), ["Müller €"] * 10 + ["ascii"])
+
+    def test_compressed_lines_and_timestamps_in_seconds_are_refused(self):
+        self.create_topic()
+        compressed = gzip.compress(b'{"value":"a"}\n' * 100)
+        for query in ("", "format=values"):
+            self.assert_refused(self.post(compressed, query, LINES), 400, "INVALID_ARGUMENT", "compressed with gzip")
+        self.assert_refused(self.post_lines({"timestamp_ms": 1_700_000_000}), 400, "INVALID_ARGUMENT", "did you mean 1700000000000")
+        self.assertEqual(self.ok(self.post(compressed))["offset"], 0)
+
+    def test_a_search_matches_decoded_json_however_it_is_spaced(self):
+        self.create_topic()
+        order = {"name": "Müller, Jörg 🚢", "status": "paid", "items": [1, 2], "note": 'say "a, b"', "path": "a/b"}
+        forms = [json.dumps(order), json.dumps(order, separators=(",", ":"), ensure_ascii=False), json.dumps(order, indent=2)]
+        forms[2] = forms[2].replace("/", "\\/")
+        for value in (*forms, '{"name":"Müller,Jörg","status":"open"}', "status : paid"):
+            self.ok(self.post(value.encode()))
+        found = ("Müller, Jörg", "🚢", '"status": "paid"', '"STATUS":"paid"', 'status": "pa', "[1, 2]", 'say "a, b"', '\\"a, b\\"', "a/b")
+        for text in (*found, 'paid",  "items": [    1'):
+            self.assertEqual(self.values("search=" + urllib.parse.quote(text)), forms, text)
+        for text in ("status:paid", "pa id", '"status": "Müller'):
+            self.assertEqual(self.values("search=" + urllib.parse.quote(text)), [], text)
+
+    def test_no_reader_finds_a_line_break_within_a_record(self):
+        self.create_topic()
+        value = "a\u2028b\u2029c\x85d\x1ce\u2028"
+        self.ok(self.post_lines({"key": value, "value": value}))
+        (line,) = self.get("records").body.decode().splitlines()
+        self.assertEqual(json.loads(line)["value"], value)
+        events = self.get("records?from=earliest&limit=1", {"Accept": "text/event-stream"})
+        self.assertIn("data: " + line, events.body.decode().splitlines())
+
+    def test_deep_nesting_and_millions_of_items_fit_into_the_request_memory(self):
+        self.create_topic()
+        count = 15_000_000
+        lines = {
+            b'{"value":' + b"[" * count: "does not end on its line",
+            b'{"value":' + b"\t" * count + b"x": "invalid JSON",
+            b'{"value":"' + b"x" * count + b'\\x"}': "invalid JSON",
+            b'{"headers":[' + b"0," * (count // 2) + b"0]}": "too many headers",
+            b'{"headers":[{' + b'"":0,' * (count // 5) + b'"":0}]}': "needs a key",
+            b'{"value":{' + b'"":0,' * (count // 5) + b'"":0}}': "over HTTP the limit is",
+            b"{" + b'"key":0,' * (count // 8) + b'"x":0}': "unknown field",
+        }
+        requests = [(f"/topics/{self.topic}/records", "application/x-ndjson", *line) for line in lines.items()]
+        produce, transactions = "/flotilla.v1.ProduceService/Produce", "/flotilla.v1.TransactionService/ListTransactions"
+        requests += [
+            (produce, "application/json", b'{"items":' + b"[" * count, "250000 fields"),
+            (produce, "application/json", b"""{"topic":{"name":'"'},"items":[""" + b"{}," * (count // 3) + b"{}]}", "250000 fields"),
+            (transactions, "application/proto", b"\x1a\x80\x80\x80\x07" + b"\x01" * (7 << 21), "250000 fields"),  # packed producer_ids
+        ]
+        gateway = self.extra_gateway({"http": {"request_memory": "64MiB"}})
+        self.ok(self.request("POST", f"/topics/{self.topic}/records", b"first", port=port_of(gateway)))
+
+        def memory(name):
+            return int(re.search(rf"{name}:\s*(\d+) kB", pathlib.Path(f"/proc/{gateway.process.pid}/status").read_text())[1]) << 10
+
+        resident = memory("VmRSS")
+        if not SANITIZED:  # a sanitizer's own memory would count
+            resource.prlimit(gateway.process.pid, resource.RLIMIT_DATA, (memory("VmData") + (160 << 20),) * 2)
+        for path, media_type, body, problem in requests:
+            response = self.request("POST", path, body, {"Content-Type": media_type}, port=port_of(gateway))
+            self.assertIn(problem, json.loads(response.body)["message"])
+            if not SANITIZED:
+                self.assertLess(memory("VmHWM") - resident, 64 << 20, body[:40])
 
     def test_a_partial_failure_is_no_success_and_names_its_line(self):
         self.assert_refused(self.post(b"v"), 404, "TOPIC_NOT_FOUND")

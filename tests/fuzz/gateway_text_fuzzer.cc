@@ -20,7 +20,7 @@ FLOTILLA_FUZZ(input) {
   const Result<GatewayConfig> loaded = LoadConfig({.file_name = "gateway.yaml", .file_text = text, .overrides = {}});
   if (loaded.ok()) CHECK(loaded->listen ? loaded->advertise.has_value() : loaded->http_listen.has_value());
 
-  const std::string response = HttpResponseTo(text, http::Pages({}, {}));
+  const std::string response = HttpResponseTo(text, http::Pages({}, {}), /*now_ms=*/0);
   CHECK(response.starts_with("HTTP/1.1 "));
   CHECK_NE(response.find("\r\n\r\n"), std::string::npos);
 

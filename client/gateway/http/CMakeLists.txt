@@ -2,7 +2,7 @@
 
 flotilla_library(
   flotilla_gateway_http_base
-  SOURCES backend.cc errors.cc message.cc
+  SOURCES backend.cc charset.cc errors.cc message.cc
   HEADERS light
   PUBLIC flotilla_gateway_cluster flotilla_text)
 
@@ -23,15 +23,28 @@ flotilla_library(
           record_parameters.cc
           record_routes.cc
           record_support.cc
+          text_search.cc
   HEADERS messages
   PUBLIC flotilla_gateway_http_base
   PRIVATE flotilla_partitioner)
 
+# The descriptors in generated code lack the comments of the .proto files, which the OpenAPI document quotes.
+file(GLOB api_protos CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/proto/flotilla/v1/*.proto)
+set(api_descriptors ${CMAKE_CURRENT_BINARY_DIR}/api_descriptors.bin)
+add_custom_command(
+  OUTPUT ${api_descriptors}
+  COMMAND protobuf::protoc --proto_path=${PROJECT_SOURCE_DIR}/proto --include_imports --include_source_info
+          --descriptor_set_out=${api_descriptors} ${api_protos}
+  DEPENDS ${api_protos} protobuf::protoc
+  VERBATIM)
+
 # A library of its own, so that a change to the console recompiles one small file.
 flotilla_library(flotilla_console_files SOURCES console_files.cc HEADERS none)
 add_dependencies(flotilla_console_files flotilla_console_bundle)
-target_compile_definitions(flotilla_console_files PRIVATE FLOTILLA_CONSOLE_DIR="${FLOTILLA_CONSOLE_DIR}")
-set_source_files_properties(console_files.cc PROPERTIES OBJECT_DEPENDS "${FLOTILLA_CONSOLE_FILES}" SKIP_UNITY_BUILD_INCLUSION ON)
+target_compile_definitions(flotilla_console_files PRIVATE FLOTILLA_CONSOLE_DIR="${FLOTILLA_CONSOLE_DIR}"
+                                                          FLOTILLA_API_DESCRIPTORS="${api_descriptors}")
+set_source_files_properties(console_files.cc PROPERTIES OBJECT_DEPENDS "${FLOTILLA_CONSOLE_FILES};${api_descriptors}"
+                                                        SKIP_UNITY_BUILD_INCLUSION ON)
 
 # Beast's templates stay out of the other sources' unit.
 set_source_files_properties(request_parser.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)

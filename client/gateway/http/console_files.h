@@ -14,4 +14,7 @@ struct ConsoleFile {
 // `name` is "index.html", "console.js", "console.css" or "icon.svg". The views stay valid.
 std::optional<ConsoleFile> FindConsoleFile(std::string_view name);
 
+// A serialized FileDescriptorSet of the API with its comments. Each file follows those that it imports.
+std::string_view ApiDescriptorSet();
+
 }  // namespace flotilla::gateway::web

@@ -24,7 +24,7 @@ class EventStream {
   }
 
   Task<void> Run() {
-    Response response{.content_type = "text/event-stream", .body = Bytes(PositionEvent())};
+    Response response{.content_type = "text/event-stream; charset=utf-8", .body = Bytes(PositionEvent())};
     response.headers.push_back({"X-Accel-Buffering", "no"});
     const Task<bool> begin = context_.writer.Begin(std::move(response));
     const bool began = co_await begin;

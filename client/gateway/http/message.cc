@@ -6,6 +6,7 @@
 
 #include "client/cpp/utf8.h"
 #include "client/gateway/http/errors.h"
+#include "client/text/json_text.h"
 #include "client/text/text.h"
 
 namespace flotilla::gateway::web {
@@ -108,7 +109,7 @@ std::string JsonString(std::string_view text) {
     else if (byte >= 0x80 && !utf8) json += "\\uFFFD";
     else json += c;
   }
-  return json + '"';
+  return cli::EscapeLineSeparators(json + '"');
 }
 
 }  // namespace flotilla::gateway::web

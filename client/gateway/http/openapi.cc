@@ -1,15 +1,17 @@
 #include "client/gateway/http/openapi.h"
 
+#include <glog/logging.h>
 #include <google/protobuf/descriptor.h>
+#include <google/protobuf/descriptor.pb.h>
 
 #include <map>
 #include <string_view>
 #include <vector>
 
 #include "client/gateway/http/api_methods.h"
+#include "client/gateway/http/console_files.h"
 #include "client/gateway/http/record_routes.h"
 #include "client/text/text.h"
-#include "flotilla/v1/security.pb.h"
 
 namespace flotilla::gateway::web {
 namespace {
@@ -19,7 +21,7 @@ using ProtoField = google::protobuf::FieldDescriptor;
 // The server's URL is relative, so the document is right under any path.
 constexpr std::string_view kOpenApiHead = R"({"openapi":"3.0.3",
 "info":{"title":"Flotilla HTTP API","version":"v1",
- "description":"Plain routes for records, and every unary gRPC method as a Connect call. The .proto files document the fields."},
+ "description":"Plain routes for records, and every unary gRPC method as a Connect call. Descriptions name fields in snake_case."},
 "servers":[{"url":"."}],
 "security":[{"bearer":[]},{"basic":[]},{}],
 )";
@@ -51,6 +53,29 @@ constexpr std::string_view kOpenApiComponents = R"(
  "metadata":{"type":"object","additionalProperties":{"type":"string"}},
  "details":{"type":"array","items":{"type":"object","properties":{"type":{"type":"string"},"value":{"type":"string"}}}}}})";
 
+// The comment before a message, field, enum, value or method in its .proto file.
+template <typename Descriptor>
+std::string CommentOf(const Descriptor& descriptor) {
+  google::protobuf::SourceLocation location;
+  if (!descriptor.GetSourceLocation(&location)) return "";
+  // Each line begins with the space that followed the slashes.
+  std::string comment;
+  char previous = '\n';
+  for (const char c : location.leading_comments + location.trailing_comments) {
+    if (c != ' ' || previous != '\n') comment += c;
+    previous = c;
+  }
+  return cli::TrimSpace(comment);
+}
+
+// `object` is a JSON object with at least one member.
+std::string WithDescription(const std::string& object, const std::string& description) {
+  if (description.empty()) return object;
+  // OpenAPI 3.0 ignores the siblings of $ref.
+  const std::string members = object.starts_with(R"({"$ref")") ? R"("allOf":[)" + object + "]}" : object.substr(1);
+  return R"({"description":)" + JsonString(description) + "," + members;
+}
+
 // The schemas of messages and enums, by full name.
 class SchemaSet {
  public:
@@ -60,9 +85,11 @@ class SchemaSet {
       std::vector<std::string> properties;
       properties.reserve(static_cast<size_t>(type.field_count()));
       for (int i = 0; i < type.field_count(); ++i) {
-        properties.push_back(JsonString(type.field(i)->json_name()) + ":" + FieldSchema(*type.field(i)));
+        const ProtoField& field = *type.field(i);
+        properties.push_back(JsonString(field.json_name()) + ":" + WithDescription(FieldSchema(field), CommentOf(field)));
       }
-      schemas_[type.full_name()] = R"({"type":"object","properties":{)" + cli::JoinText(properties) + "}}";
+      schemas_[type.full_name()] =
+          WithDescription(R"({"type":"object","properties":{)" + cli::JoinText(properties) + "}}", CommentOf(type));
     }
     return Reference(type.full_name());
   }
@@ -79,8 +106,12 @@ class SchemaSet {
 
   std::string ReferToEnum(const google::protobuf::EnumDescriptor& type) {
     std::string names;
-    for (int i = 0; i < type.value_count(); ++i) names += (i == 0 ? "" : ",") + JsonString(type.value(i)->name());
-    schemas_[type.full_name()] = R"({"type":"string","enum":[)" + names + "]}";
+    std::string description = CommentOf(type) + "\n";
+    for (int i = 0; i < type.value_count(); ++i) {
+      names += (i == 0 ? "" : ",") + JsonString(type.value(i)->name());
+      description += "\n- `" + type.value(i)->name() + "`: " + CommentOf(*type.value(i));
+    }
+    schemas_[type.full_name()] = WithDescription(R"({"type":"string","enum":[)" + names + "]}", description);
     return Reference(type.full_name());
   }
 
@@ -116,7 +147,7 @@ std::string ContentMember(const std::string& schema) {
 std::string CallPathMember(const ApiMethod& method, SchemaSet& schemas) {
   const std::string& service = method.service()->name();
   std::string member = JsonString(PathOf(method)) + R"(:{"post":{"operationId":)" + JsonString(service + "_" + method.name());
-  member += R"(,"tags":[)" + JsonString(service) + "],";
+  member += R"(,"tags":[)" + JsonString(service) + R"(],"description":)" + JsonString(CommentOf(method)) + ",";
   member += R"("parameters":[{"name":"Connect-Timeout-Ms","in":"header","schema":{"type":"integer","minimum":1}}],)";
   member += R"("requestBody":{)" + ContentMember(schemas.Refer(*method.input_type())) + "},";
   member += R"("responses":{"default":{"$ref":"#/components/responses/Error"},"200":{"description":"OK",)";
@@ -129,10 +160,15 @@ std::string OpenApiDocument() {
   const std::string record_paths = cli::TrimSpace(RecordRoutes::OpenApiPaths());
   std::vector<std::string> paths = {cli::TrimSpace(record_paths.substr(1, record_paths.size() - 2)), std::string(kOpenApiOwnPaths)};
   std::erase(paths, "");
+  const std::string_view serialized = ApiDescriptorSet();
+  google::protobuf::FileDescriptorSet files;
+  CHECK(files.ParseFromArray(serialized.data(), static_cast<int>(serialized.size())));
+  google::protobuf::DescriptorPool commented;
+  for (const google::protobuf::FileDescriptorProto& file : files.file()) CHECK(commented.BuildFile(file) != nullptr) << file.name();
   SchemaSet schemas;
-  schemas.Refer(*v1::Grant::descriptor());
+  schemas.Refer(*commented.FindMessageTypeByName("flotilla.v1.Grant"));
   for (const ApiMethod* method : ApiMethods()) {
-    if (IsServed(*method)) paths.push_back(CallPathMember(*method, schemas));
+    if (IsServed(*method)) paths.push_back(CallPathMember(*commented.FindMethodByName(method->full_name()), schemas));
   }
   return std::string(kOpenApiHead) + "\"paths\":{" + cli::JoinText(paths, ",\n") + "}," + std::string(kOpenApiComponents) +
          schemas.Members() + "}}}\n";

@@ -5,11 +5,13 @@
 #include <istream>
 #include <utility>
 
+#include "client/gateway/http/charset.h"
 #include "client/gateway/http/errors.h"
 #include "client/gateway/http/produce_plan.h"
 #include "client/gateway/http/record_limits.h"
 #include "client/gateway/http/record_parameters.h"
 #include "client/gateway/http/record_support.h"
+#include "client/text/encoding.h"
 #include "client/text/text.h"
 #include "client/text/text_input.h"
 
@@ -29,6 +31,8 @@ struct ProduceQuery {
   enum class Body : uint8_t { kOneValue, kRecordLines, kValueLines };
 
   Body body = Body::kOneValue;
+  // Of lines. One value is stored byte for byte.
+  Charset charset = Charset::kUtf8;
   bool tombstone = false;
   // The record without its value, or the defaults of each line.
   cli::OwnedRecord fields;
@@ -57,6 +61,11 @@ client::Result<ProduceQuery> ParseProduceQuery(const Context& context, int64_t n
   if (has_lines) {
     const bool values = parameters.Choice("format", {"records", "values"}) == "values";
     query.body = values ? ProduceQuery::Body::kValueLines : ProduceQuery::Body::kRecordLines;
+    const std::string problem = cli::CompressionProblem(context.request.body.view());
+    if (!problem.empty()) return BadRequest("the body is " + problem);
+    const client::Result<Charset> charset = CharsetOf(context.request);
+    if (!charset.ok()) return charset.error();
+    query.charset = *charset;
   } else if (parameters.Text("format")) {
     return BadRequest("format applies to JSON lines; add the header Content-Type: application/x-ndjson");
   } else {
@@ -135,7 +144,10 @@ class ProduceHandler {
     if (key_bytes > services_.settings.body_bytes_max) {
       co_return TooLarge("the key, repeated for every line,", "http.max_body_size", services_.settings.body_bytes_max);
     }
-    const size_t bytes = body.size() + key_bytes + lines * kLineOverheadBytes;
+    // Text in another charset is held twice: converted, and in the plan.
+    const size_t converted_bytes = std::min(body.size() * kCharsetGrowthMax, services_.settings.body_bytes_max);
+    const size_t text_bytes = query_.charset == Charset::kUtf8 ? body.size() : 2 * converted_bytes;
+    const size_t bytes = text_bytes + key_bytes + lines * kLineOverheadBytes;
     const Task<client::Result<MemoryBudget::Reservation>> reserve = ReserveResponseMemory(services_, bytes, context_.caller.stop);
     client::Result<MemoryBudget::Reservation> reservation = co_await reserve;
     if (!reservation.ok()) co_return reservation.error();
@@ -168,7 +180,9 @@ class ProduceHandler {
   }
 
   Task<client::Error> PlanLines() {
-    ViewStreamBuffer buffer(context_.request.body.view());
+    const client::Result<Bytes> text = ConvertToUtf8(context_.request.body, query_.charset, services_.settings.body_bytes_max);
+    if (!text.ok()) co_return text.error();
+    ViewStreamBuffer buffer(text->view());
     std::istream stream(&buffer);
     cli::TextInput input({.in = stream}, {.json = true});
     for (size_t step_bytes = 0;;) {

@@ -79,7 +79,7 @@ class PageReader {
         link += field.name + "=" + PercentEncode(field.value) + "&";
     }
     link += "cursor=" + next + ">; rel=\"next\"";
-    if (link.size() <= kLinkHeaderBytesMax) response.headers.push_back({"Link", std::move(link)});
+    if (remaining > 0 && link.size() <= kLinkHeaderBytesMax) response.headers.push_back({"Link", std::move(link)});
     return response;
   }
 

@@ -1,7 +1,6 @@
 #include "client/gateway/http/read_query.h"
 
 #include <algorithm>
-#include <cstring>
 
 #include "client/gateway/http/record_limits.h"
 #include "client/gateway/http/record_parameters.h"
@@ -10,17 +9,9 @@
 namespace flotilla::gateway::web {
 namespace {
 
-// memmem takes linear time for any input; std::string::find does not.
-bool ContainsIgnoringCase(std::string_view bytes, std::string_view lower_case) {
-  if (bytes.size() < lower_case.size()) return false;
-  std::string folded(bytes);
-  for (char& c : folded) c = c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
-  return memmem(folded.data(), folded.size(), lower_case.data(), lower_case.size()) != nullptr;
-}
-
 RecordFilter ParseRecordFilter(Parameters& parameters) {
   RecordFilter filter;
-  filter.search = cli::LowerCase(std::string(parameters.Text("search").value_or("")));
+  filter.search = TextSearch(parameters.Text("search").value_or(""));
   if (const auto key = parameters.Text("key")) filter.key = std::string(*key);
   const std::optional<std::string_view> parts = parameters.Text("in");
   if (!parts) return filter;
@@ -74,13 +65,12 @@ void ParseStartPosition(Parameters& parameters, std::string_view last_event_id, 
 bool RecordFilter::Matches(const client::RecordCursor& record) const {
   if (key && record.key() != std::string_view(*key)) return false;
   if (search.empty()) return true;
-  if (in_key && ContainsIgnoringCase(record.key().value_or(""), search)) return true;
-  if (in_value && ContainsIgnoringCase(record.value().value_or(""), search)) return true;
+  if (in_key && search.Matches(record.key().value_or(""))) return true;
+  if (in_value && search.Matches(record.value().value_or(""))) return true;
   if (!in_headers || record.headers_count() == 0) return false;
   const std::vector<client::HeaderView> headers = record.Headers();
-  return std::any_of(headers.begin(), headers.end(), [this](const client::HeaderView& header) {
-    return ContainsIgnoringCase(header.key, search) || ContainsIgnoringCase(header.value, search);
-  });
+  return std::any_of(headers.begin(), headers.end(),
+                     [this](const client::HeaderView& header) { return search.Matches(header.key) || search.Matches(header.value); });
 }
 
 client::Result<ReadQuery> ParseReadQuery(const std::string& topic, const Request& request, const Target& target, int64_t now_ms) {

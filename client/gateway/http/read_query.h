@@ -9,6 +9,7 @@
 #include "client/cpp/record_cursor.h"
 #include "client/gateway/http/cursor.h"
 #include "client/gateway/http/message.h"
+#include "client/gateway/http/text_search.h"
 
 namespace flotilla::gateway::web {
 
@@ -16,8 +17,8 @@ struct RecordFilter {
   bool matches_all() const { return search.empty() && !key; }
   bool Matches(const client::RecordCursor& record) const;
 
-  // In lower case. Empty: no search.
-  std::string search;
+  // Empty: no search.
+  TextSearch search;
   bool in_key = true;
   bool in_value = true;
   bool in_headers = true;

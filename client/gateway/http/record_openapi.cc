@@ -113,7 +113,7 @@ std::string ReadOperation() {
                       QueryParameter("partition", kTextSchema, "One partition, or a list such as 0,2. Default: all."),
                       QueryParameter("limit", R"({"type":"integer","minimum":1,"maximum":)" + std::to_string(kPageRecordsMax) + "}",
                                      "The most records. Default: " + std::to_string(kPageRecordsDefault) + ", or no limit for a stream."),
-                      QueryParameter("search", kTextSchema, "Only records that contain this text, ignoring ASCII case."),
+                      QueryParameter("search", kTextSchema, "Only records that contain this text, ignoring ASCII case and JSON escapes."),
                       QueryParameter("in", kTextSchema, "Where to search: a list of key, value and headers. Default: all."),
                       QueryParameter("key", kTextSchema, "Only records with exactly this key."), TruncateParameter(),
                       ParameterIn("header", "Last-Event-ID", kTextSchema, "Resumes a stream after this event.")},
@@ -123,7 +123,7 @@ std::string ReadOperation() {
                                {"Flotilla-End", Described("Whether nothing is left in this direction.", kFlagSchema)},
                                {"Flotilla-Scanned", Described("The records that this request examined.", kNumberSchema)},
                                {"Flotilla-Remaining", Described("The offsets that are left in this direction.", kNumberSchema)},
-                               {"Link", Described("The next page, unless its address is too long.", kTextSchema)}})});
+                               {"Link", Described("The next page, unless this is the last or the URL is too long.", kTextSchema)}})});
 }
 
 std::string OffsetOperation(bool only_value) {

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "client/gateway/http/errors.h"
+#include "client/gateway/net/http_syntax.h"
 #include "client/text/text.h"
 #include "storage/service/values.h"
 
@@ -72,6 +73,15 @@ struct RequestParser::State final : beast::http::basic_parser<true> {
       if (CountHeaders(name) > 1) return BadRequest("the request has more than one " + std::string(name) + " header");
     }
     if (!framing.http_1_0 && CountHeaders("host") == 0) return BadRequest("an HTTP/1.1 request needs a Host header");
+    if (std::optional<AbsoluteTarget> absolute = SplitAbsoluteTarget(request.target)) {
+      if (absolute->authority.empty() || absolute->authority.find('@') != std::string::npos) {
+        return BadRequest("a request target in absolute form needs a host, and must not have a user or password");
+      }
+      // The target's authority overrides the Host header.
+      std::erase_if(request.headers, [](const Field& header) { return header.name == "host"; });
+      request.headers.push_back({"host", std::move(absolute->authority)});
+      request.target = std::move(absolute->target);
+    }
     const std::optional<std::string_view> coding = FindField(request.headers, "transfer-encoding");
     if (coding && (framing.http_1_0 || cli::LowerCase(std::string(*coding)) != "chunked")) {
       return client::Error(client::ErrorCode::kUnimplemented, "UNSUPPORTED", client::Retry::kNever,

@@ -5,6 +5,8 @@
 #include <string_view>
 #include <utility>
 
+#include "client/gateway/net/http_syntax.h"
+
 namespace flotilla::gateway::web {
 namespace {
 
@@ -99,6 +101,7 @@ std::string SocketWriter::StartHead(const Response& response) {
   started_ = true;
   if (options_.server_stop.stop_requested()) options_.framing.keep_alive = false;
   std::string head = ResponseHead(response);
+  AppendHeader(head, "Date", HttpDate(loop_.clock().WallMillis()));
   if (!options_.framing.keep_alive) AppendHeader(head, "Connection", "close");
   else if (options_.framing.http_1_0) AppendHeader(head, "Connection", "keep-alive");
   return head;

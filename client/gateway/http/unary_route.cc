@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "client/cpp/wire_walk.h"
+#include "client/gateway/http/charset.h"
 #include "client/gateway/http/errors.h"
 #include "client/text/text.h"
 
@@ -55,15 +56,16 @@ client::Error CheckCall(const Context& context, const ApiMethod& method, const s
                        problem + "; use application/json or application/proto");
 }
 
-// Members and array elements. An empty object or array counts as one more.
+// Members and array elements. An empty object or array counts as one more. Protobuf's parser also takes strings in single quotes.
 size_t CountJsonFields(std::string_view body) {
   size_t fields = 0;
-  bool in_string = false;
+  char quote = 0;  // of the open string
   for (size_t i = 0; i < body.size(); ++i) {
     const char c = body[i];
     if (c == '\\') ++i;
-    else if (c == '"') in_string = !in_string;
-    else if (!in_string && (c == ',' || c == '{' || c == '[')) ++fields;
+    else if (quote != 0) quote = c == quote ? '\0' : quote;
+    else if (c == '"' || c == '\'') quote = c;
+    else if (c == ',' || c == '{' || c == '[') ++fields;
   }
   return fields;
 }
@@ -77,10 +79,13 @@ std::optional<size_t> CountProtoFields(std::string_view body, const google::prot
     messages.pop_back();
     client::WireWalk walk(bytes);
     while (walk.Next()) {
-      if (++fields > kCallFieldsMax) return fields;
       const google::protobuf::FieldDescriptor* field = descriptor->FindFieldByNumber(static_cast<int>(walk.field()));
-      if (walk.is_bytes() && field != nullptr && field->message_type() != nullptr)
-        messages.emplace_back(walk.bytes(), field->message_type());
+      const bool has_content = walk.is_bytes() && field != nullptr;
+      if (has_content && field->message_type() != nullptr) messages.emplace_back(walk.bytes(), field->message_type());
+      // The API packs only varints, whose last byte is below 0x80.
+      const auto ends_varint = [](char c) { return static_cast<unsigned char>(c) < 0x80; };
+      if (has_content && field->is_packable()) fields += static_cast<size_t>(std::ranges::count_if(walk.bytes(), ends_varint));
+      if (++fields > kCallFieldsMax) return fields;
     }
     if (!walk.ok()) return std::nullopt;
   }
@@ -111,6 +116,13 @@ client::Error ParseCall(std::string_view body, bool json, ProtoMessage& call) {
   const std::string problem(status.message());
   return BadRequest("the body is not a valid " + type.full_name() + " (" + cli::Excerpt(problem.substr(0, problem.find('\n')), 300) +
                     "); its fields are: " + (fields.empty() ? "none" : fields));
+}
+
+client::Error ParseJsonCall(const Request& request, const Settings& settings, ProtoMessage& call) {
+  const client::Result<Charset> charset = CharsetOf(request);
+  if (!charset.ok()) return charset.error();
+  const client::Result<Bytes> text = ConvertToUtf8(request.body, *charset, settings.body_bytes_max);
+  return text.ok() ? ParseCall(text->view(), /*json=*/true, call) : text.error();
 }
 
 // How long the node holds the call on purpose. The defaults of the API are short enough for CallOptions::timeout.
@@ -175,7 +187,7 @@ Task<client::Error> HandleUnaryCall(const Services& services, Context& context, 
     co_await refuse;
     co_return client::Error();
   }
-  if (error.ok()) error = ParseCall(request.body.view(), json, *call);
+  if (error.ok()) error = json ? ParseJsonCall(request, services.settings, *call) : ParseCall(request.body.view(), /*json=*/false, *call);
   if (!error.ok()) co_return error;
   const bool read_only = IsReadOnly(method, *call);
   if (services.settings.read_only && !read_only) co_return ReadOnly(method.name());

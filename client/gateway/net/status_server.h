@@ -10,7 +10,7 @@
 namespace flotilla::gateway {
 
 // The whole HTTP response to any bytes.
-std::string HttpResponseTo(const std::string& request, const http::Pages& pages);
+std::string HttpResponseTo(const std::string& request, const http::Pages& pages, int64_t now_ms);
 
 class StatusServer final : public Protocol {
  public:

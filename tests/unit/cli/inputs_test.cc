@@ -147,6 +147,18 @@ TEST_F(InputsTest, InvalidUtf16IsReportedWithItsLine) {
   EXPECT_THAT(err, HasSubstr("line 2: broken UTF-16"));
 }
 
+TEST_F(InputsTest, ACompressedFileIsNotSplitIntoRecords) {
+  const std::string gzip = "\x1f\x8b\x08\0a\nb"s;
+  EXPECT_THAT(Produced(gzip), IsEmpty());
+  EXPECT_THAT(err, HasSubstr("the input is compressed with gzip; decompress it first"));
+  EXPECT_EQ(Run({"produce", "logs", File("good", "a\n"), File("b.zst", "\x28\xb5\x2f\xfd")}), kExitUsage);
+  EXPECT_THAT(err, HasSubstr("b.zst' is compressed with zstd"));
+  EXPECT_THAT(log->Values("logs", 0), IsEmpty());
+  EXPECT_THAT(Produced("BZh91AY&SY\n"), IsEmpty());
+  EXPECT_THAT(Produced("BZh is text\n"), ElementsAre("BZh is text"));
+  EXPECT_THAT(Produced(gzip, {"--raw"}), ElementsAre("\x1f\x8b\x08\0a"s, "b"));
+}
+
 TEST_F(InputsTest, ADirectoryIsRefusedAsInput) {
   const std::string good = File("good", "a\n");
   EXPECT_EQ(Run({"produce", "logs", good, directory}), kExitUsage);

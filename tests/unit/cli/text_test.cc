@@ -119,6 +119,26 @@ TEST(RecordTextTest, WhatNoLibraryReadsIsRefused) {
   EXPECT_FALSE(ParseRecordJson(R"({"value":"\ud800"})").ok());
 }
 
+TEST(RecordTextTest, OnlyValidJsonIsAccepted) {
+  const auto accepts = [](const std::string& value) { return ParseRecordJson(R"({"value":)" + value + "}").ok(); };
+  for (const char* valid : {"0", "-1.5E+3", "1e-400", " [ ] ", "[[],{},[{}]]", R"({"a":[1,{"b":null}],"":false})", R"("\/\b\u0000")"}) {
+    EXPECT_TRUE(accepts(valid)) << valid;
+  }
+  for (const char* invalid : {"",         "01",          "-",      "1.",      ".5",          "1e",          "+1",
+                              "tru",      "[1,]",        "[,1]",   "[1 2]",   "[1}",         "{]",          "{1:2}",
+                              R"({"a"})", R"({"a":1,})", "\"\t\"", R"("\x")", R"("\u12g4")", R"("\udc00")", R"("\ud800\u0041")",
+                              "\"",       "1}{"}) {
+    EXPECT_FALSE(accepts(invalid)) << invalid;
+  }
+  EXPECT_EQ(ParseRecordJson(R"({"value":"\ud83d\udea2\n"})")->value, "\xf0\x9f\x9a\xa2\n");
+}
+
+TEST(RecordTextTest, SecondsAreNoTimestampUnlessTheLineIsACopy) {
+  EXPECT_FALSE(ParseRecordJson(R"({"timestamp_ms":1700000000})").ok());
+  EXPECT_EQ(ParseRecordJson(R"({"timestamp_ms":1700000000,"offset":7})")->timestamp_ms, 1'700'000'000);
+  EXPECT_EQ(ParseRecordJson(R"({"timestamp_ms":1700000000000})")->timestamp_ms, 1'700'000'000'000);
+}
+
 TEST(RecordTextTest, NumbersThatDoNotFitAreRefusedInsteadOfCut) {
   EXPECT_EQ(ParseRecordJson(R"({"partition":2147483647})")->partition, 2147483647);
   EXPECT_FALSE(ParseRecordJson(R"({"partition":4294967296})").ok());
