@@ -27,7 +27,7 @@ class BackupManualTest(AccessScene):
         self.s3 = self.enterContext(s3_server.S3Server())
         root = self.secured.by_certificate("root")
         self.environment = clean_environment(
-            **root, **self.s3.environment(), FLOTILLA_BROKERS=self.cluster.addresses(), XDG_CONFIG_HOME=str(self.folder / "config")
+            **root, **self.s3.environment(), FLOTILLA_BROKERS=self.cluster.addresses(), XDG_CONFIG_HOME=str(self.folder / self.id())
         )
         tls = "--ca {FLOTILLA_CA} --cert {FLOTILLA_CERT} --key {FLOTILLA_KEY}".format(**root)
         self.shell(f"flotilla profile add new -b {self.new.addresses()} {tls}")

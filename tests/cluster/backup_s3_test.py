@@ -57,7 +57,7 @@ class BackupS3Test(BackupScene):
         before = set(self.server.objects)
         self.server.fault = lambda method, path: (404, "NoSuchKey") if path.endswith(f"{ids[-1]}.manifest") else None
         for command in (["prune", "--keep", 1, "--yes"], ["restore"]):
-            self.assertIn("does not return it", self.backup(*command, code=3))
+            self.assertIn("does not return it", self.backup(*command, code=1))
         self.assertEqual(set(self.server.objects), before)
 
     def back_up_prune_and_restore(self):

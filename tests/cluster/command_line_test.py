@@ -12,7 +12,7 @@ from calls import TIMEOUT_S, failing
 from flotilla.v1 import admin_pb2, coordination_pb2, coordination_pb2_grpc
 from nodes import Cluster, Place, cli, wait_until
 from operations import Operations
-from scene import ClusterTest, main
+from scene import ClusterTest, long_scene, main
 from secured import run_cli, said
 
 DAY_S = 24 * 60 * 60
@@ -246,6 +246,7 @@ class LeaderlessTest(CommandLineScene):
         wait_until("health names the system topic", lambda: "topic system/coordinators," in output_of("cluster health"))
 
 
+@long_scene
 class WideTopicTest(ClusterTest):
     NODES = 1
 

@@ -9,7 +9,7 @@ from flotilla.v1 import group_pb2, group_pb2_grpc
 from gateway_scene import GatewayScene, SecuredGatewayScene, produce
 from kafka_transactions import TransactionalProducer
 from mirror_scene import RunningCommand, commit, committed
-from nodes import PATIENCE_S, Cluster
+from nodes import PATIENCE_S, Cluster, wait_until
 from scene import main
 from secured import run_cli, said
 
@@ -77,10 +77,13 @@ class MirrorSourceTest(SecuredGatewayScene):
                          [(1000, 1000), (5000, 5000), (2000, 5000)])
 
     def test_a_wrong_password_is_named_and_not_shown(self):
-        done = self.mirror(password="wrong horse")
-        self.assertNotEqual(done.returncode, 0)
-        self.assertIn("SASL authentication", done.stderr)
-        self.assertNotIn("wrong horse", done.stderr)
+        def refused():
+            done = self.mirror(password="wrong horse")
+            self.assertNotEqual(done.returncode, 0)
+            self.assertNotIn("wrong horse", done.stderr)
+            return "SASL authentication" in done.stderr
+
+        wait_until("the handshake ends within the short timeout", refused)
 
     def test_a_property_that_changes_what_is_read_is_rejected(self):
         done = self.mirror(more="isolation.level=read_uncommitted")

@@ -228,7 +228,8 @@ Error CheckQueuesAreIdle(Site& site, const std::vector<SelectedQueue>& queues) {
 
 // What could fail the promotion after the source is read-only. Returns warnings, as lines that continue the confirmation.
 Result<std::string> CheckBeforeFreezing(const Link& link, const std::vector<TopicPair>& pairs, const PromoteOptions& options) {
-  const auto groups = SourceGroupOffsets(link, pairs, options.groups);
+  auto groups = SourceGroupOffsets(link, pairs, options.groups);
+  if (groups.error().reason() == "UNSTABLE_OFFSET_COMMIT") groups = GroupOffsets();  // Kafka is not frozen, and DrainSource waits for them
   if (!groups.ok()) return groups.error();
   const auto queues = SourceQueues(link, pairs, options.groups);
   if (!queues.ok()) return queues.error();
