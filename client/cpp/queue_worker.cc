@@ -1,10 +1,12 @@
 #include "client/cpp/queue_worker.h"
 
 #include <algorithm>
+#include <array>
 #include <exception>
 #include <iostream>
 #include <iterator>
 #include <limits>
+#include <string_view>
 #include <utility>
 
 #include "client/cpp/broker_round.h"
@@ -33,6 +35,15 @@ constexpr Duration kDrainAfterError = std::chrono::seconds(5);
 // With the longest errors they fill 1 MiB.
 constexpr size_t kCallOutcomesMax = 1000;
 constexpr size_t kCallExtensionsMax = 9000;
+constexpr auto kMisconfiguredReasons =
+    std::to_array<std::string_view>({"TOPIC_NOT_FOUND", "PARTITION_NOT_FOUND", "TRANSACTIONS_DISABLED", "TOPIC_READ_ONLY", "TOPIC_IS_COPY",
+                                     "PERMISSION_DENIED", "UNAUTHENTICATED"});
+
+// Whether a commit has failed because of its topic or the worker's credentials, so that the next job would fail too.
+bool IsMisconfigured(const Error& error) {
+  const std::optional<std::string> field = error.Metadata("field");
+  return std::ranges::count(kMisconfiguredReasons, error.reason()) != 0 || field == "topic" || field == "topic.name";
+}
 
 Error CheckWorkerOptions(const WorkerOptions& options) {
   const auto refuse = [](const std::string& text) {
@@ -204,8 +215,14 @@ void QueueWorker::RunHandlers() {
   }
 }
 
-// A suspect also waits until the other outcomes are acknowledged: they would be lost if it killed the process.
-bool QueueWorker::CanStartJob() const { return !queued_.empty() && (queued_.front() != suspect_ || leases_.size() == 1); }
+// A suspect waits until the other jobs have ended and their outcomes are acknowledged: they would be lost if it killed the process.
+// It does not wait for a long job, which would idle the other slots.
+bool QueueWorker::CanStartJob() const {
+  if (queued_.empty()) return false;
+  if (queued_.front() != suspect_) return true;
+  return std::ranges::all_of(leases_,
+                             [this](const auto& one) { return one.first == suspect_ || (one.second.extended && !one.second.handled); });
+}
 
 std::optional<JobOutcome> QueueWorker::Handle(Lease& lease) {
   const Job job = JobOf(lease.job);
@@ -239,6 +256,11 @@ std::optional<JobOutcome> QueueWorker::Handle(Lease& lease) {
 std::optional<JobOutcome> QueueWorker::Commit(const Job& job, const v1::CommitRequest& request) {
   v1::CommitResponse response;
   if (const Error error = client_.Call(kCommitJobMethod, request, &response); !error.ok()) {
+    if (IsMisconfigured(error)) {
+      const std::lock_guard lock(mutex_);
+      Stop(error);
+      return JobOutcome::Release();
+    }
     Report({.kind = QueueNotice::Kind::kFailed, .message = "the commit of " + JobName(job) + " failed: " + error.ToString()});
     return JobOutcome::Retry(error.ToString());
   }
@@ -354,6 +376,7 @@ void QueueWorker::OnExtended(LeaseId id, bool stale) {
   const auto found = leases_.find(id);
   if (found == leases_.end()) return;
   Lease& lease = found->second;
+  lease.extended = true;
   lease.extend_at = stale ? MonotonicTime::max() : client_.clock().Now() + options_.lease / kExtensionsPerLease;
   if (!stale || lease.handled) return;
   notices_.push_back({.kind = QueueNotice::Kind::kStale,

@@ -47,6 +47,7 @@ class QueueWorker {
     v1::Job job;
     MonotonicTime extend_at;  // max: the lease is lost
     bool handled = false;     // the handler has returned, so a stale extension is expected
+    bool extended = false;    // at least once, so this is a long job
   };
   struct PendingOutcome {
     LeaseId lease = 0;

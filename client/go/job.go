@@ -21,7 +21,7 @@ type Job struct {
 	Record
 	// Delivery counts from 1. Attempt counts from 1 to the queue's DeliveriesMax.
 	Delivery, Attempt int
-	// Suspect means that an earlier lease expired, so this may be a poison record. It runs alone.
+	// Suspect means that an earlier lease expired, so this may be a poison record. No other job starts while it runs.
 	Suspect bool
 	// Redriven means that the job was a dead letter.
 	Redriven bool
@@ -76,21 +76,41 @@ func (e *outcomeError) Error() string {
 	if e.cause == nil {
 		return "the handler gave no reason"
 	}
-	return e.cause.Error()
+	return textOf(e.cause)
 }
 
 func (e *outcomeError) Unwrap() error { return e.cause }
 
 // The outcome of a failed attempt, without the receipt, and whether the handler has chosen it.
 func outcomeOf(err error) (*flotillav1.Outcome, bool) {
-	text := err.Error()
+	text := textOf(err)
 	outcome := &flotillav1.Outcome{
 		Kind:  flotillav1.OutcomeKind_OUTCOME_KIND_RETRY,
 		Error: strings.ToValidUTF8(text[:min(len(text), errorBytesMax)], "?"),
 	}
-	var chosen *outcomeError
-	if errors.As(err, &chosen) {
+	chosen := outcomeErrorIn(err)
+	if chosen != nil {
 		outcome.Kind, outcome.DelayMs = chosen.kind, chosen.delayMs
 	}
 	return outcome, chosen != nil
+}
+
+// The methods of a handler's error can panic, typically on a nil pointer. That must not end the program.
+func outcomeErrorIn(err error) (chosen *outcomeError) {
+	defer func() { _ = recover() }()
+	errors.As(err, &chosen)
+	return chosen
+}
+
+// Of a handler's error, or of the value of its panic.
+func textOf(failure any) (text string) {
+	defer func() {
+		if recover() != nil {
+			text = fmt.Sprintf("%T (its message is unprintable)", failure)
+		}
+	}()
+	if err, ok := failure.(error); ok {
+		return err.Error()
+	}
+	return fmt.Sprint(failure)
 }

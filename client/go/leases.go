@@ -39,6 +39,8 @@ type leases struct {
 	began     time.Time
 	backoff   pauses
 	notices   []string
+	// A suspect waits no longer for the running jobs, so that a long job does not idle the other slots.
+	drainUntil time.Time
 
 	mu         sync.Mutex
 	held       map[*flotillav1.Job]bool
@@ -74,8 +76,8 @@ func (l *leases) change(apply func()) {
 	}
 }
 
-// Waits until `holds`, which is called with the lock held. False: the worker is stopped.
-func (l *leases) await(holds func() bool) bool {
+// Waits until `holds`, which is called with the lock held, or until the timeout (nil: none). False: the worker is stopped.
+func (l *leases) await(holds func() bool, timeout <-chan time.Time) bool {
 	for l.stopped.Err() == nil {
 		l.mu.Lock()
 		held := holds()
@@ -85,6 +87,8 @@ func (l *leases) await(holds func() bool) bool {
 		}
 		select {
 		case <-l.wakeTaker:
+		case <-timeout:
+			return l.stopped.Err() == nil
 		case <-l.stopped.Done():
 		}
 	}
@@ -111,7 +115,7 @@ func (l *leases) extendEvery() time.Duration {
 
 // Waits for a free slot, and makes one attempt. Returns jobs that may start now; each must be finished.
 func (l *leases) take(calls context.Context) []*flotillav1.Job {
-	if !l.await(l.mayTake) {
+	if !l.await(l.mayTake, nil) {
 		return nil
 	}
 	request := proto.CloneOf(l.request)
@@ -132,7 +136,10 @@ func (l *leases) take(calls context.Context) []*flotillav1.Job {
 			l.hasSuspect = l.hasSuspect || job.Suspect
 		}
 	})
-	if l.await(func() bool { return !l.hasSuspect || len(l.held) == len(jobs) }) {
+	if len(jobs) > 0 && !jobs[0].Suspect {
+		l.drainUntil = time.Now().Add(l.extendEvery())
+	}
+	if l.await(func() bool { return !l.hasSuspect || len(l.held) == len(jobs) }, time.After(time.Until(l.drainUntil))) {
 		return jobs
 	}
 	for _, job := range jobs {

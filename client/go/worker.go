@@ -3,9 +3,11 @@ package flotilla
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"runtime/debug"
+	"slices"
 	"sync"
 	"time"
 
@@ -20,6 +22,16 @@ const (
 	leaseMin     = 100 * time.Millisecond
 	leaseMax     = 12 * time.Hour
 )
+
+var misconfiguredReasons = []flotillav1.ErrorReason{
+	flotillav1.ErrorReason_ERROR_REASON_TOPIC_NOT_FOUND,
+	flotillav1.ErrorReason_ERROR_REASON_PARTITION_NOT_FOUND,
+	flotillav1.ErrorReason_ERROR_REASON_TRANSACTIONS_DISABLED,
+	flotillav1.ErrorReason_ERROR_REASON_TOPIC_READ_ONLY,
+	flotillav1.ErrorReason_ERROR_REASON_TOPIC_IS_COPY,
+	flotillav1.ErrorReason_ERROR_REASON_PERMISSION_DENIED,
+	flotillav1.ErrorReason_ERROR_REASON_UNAUTHENTICATED,
+}
 
 // WorkOptions for Client.Work. Queue and Topics are required.
 type WorkOptions struct {
@@ -69,7 +81,7 @@ func (o *WorkOptions) takeRequest() (*flotillav1.TakeRequest, error) {
 //
 // When ctx ends or the client is closed, Work lets the running handlers finish, releases the jobs that have not started,
 // settles all, and returns nil. It stops in the same way on an error that a retry cannot fix, and returns that. Once it
-// has reached the cluster it waits out any outage.
+// has reached the cluster it waits out any outage. A misconfigured output topic is such an error, and uses no attempt.
 //
 // The handler's context continues the record's trace, and is not cancelled with ctx. A handler stops its worker by
 // cancelling ctx: after Client.Close in a handler, the running jobs are redelivered.
@@ -127,7 +139,7 @@ func (w *worker) serve(ctx context.Context, leased *flotillav1.Job) {
 	}
 	outcome, chosen := outcomeOf(err)
 	if !chosen {
-		slog.Warn("flotilla: a job failed", "queue", w.request.Queue, "job", jobName(leased), "attempt", leased.Attempt, "error", err)
+		slog.Warn("flotilla: a job failed", "queue", w.request.Queue, "job", jobName(leased), "attempt", leased.Attempt, "error", textOf(err))
 	}
 }
 
@@ -136,7 +148,7 @@ func (w *worker) attempt(ctx context.Context, leased *flotillav1.Job) (*flotilla
 	writes, err := collectWrites(func(transaction *Transaction) (err error) {
 		defer func() {
 			if cause := recover(); cause != nil {
-				err = fmt.Errorf("panic: %v\n%s", cause, debug.Stack())
+				err = fmt.Errorf("panic: %s\n%s", textOf(cause), debug.Stack())
 			}
 		}()
 		job := fromLeased(leased, transaction)
@@ -150,10 +162,24 @@ func (w *worker) attempt(ctx context.Context, leased *flotillav1.Job) (*flotilla
 	}
 	response, err := w.client.Transactions.Commit(ctx,
 		&flotillav1.CommitRequest{Writes: writes, Queue: w.request.Queue, Receipts: [][]byte{leased.Receipt}})
+	if isMisconfigured(err) {
+		w.fail(err)
+		return &flotillav1.Outcome{Kind: flotillav1.OutcomeKind_OUTCOME_KIND_RELEASE}, nil
+	}
 	if err == nil && !response.Committed {
 		slog.Warn("flotilla: a job is stale, and its transaction was not committed", "queue", w.request.Queue, "job", jobName(leased))
 	}
 	return nil, err
+}
+
+// Whether a commit has failed because of its topic or the worker's credentials, so that the next job would fail too.
+func isMisconfigured(err error) bool {
+	var failure *Error
+	if !errors.As(err, &failure) {
+		return false
+	}
+	field := failure.Metadata["field"]
+	return slices.Contains(misconfiguredReasons, failure.Reason) || field == "topic" || field == "topic.name"
 }
 
 // Waits until Work has returned, unless one of its handlers is the caller.

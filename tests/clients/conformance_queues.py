@@ -41,8 +41,8 @@ class WithQueues(OnNodes):
             letters.append((record.value.decode(), int(headers["flotilla-attempts"]), headers["flotilla-error"]))
         return letters
 
-    def create_output(self):
-        self.client.create_topic(f"{self.topic}.out", 1, self.NODES, config={"transactions": "true"})
+    def create_output(self, **config):
+        self.client.create_topic(f"{self.topic}.out", 1, self.NODES, config={"transactions": "true", **config})
 
     def outputs(self):
         return [value.decode() for value in self.client.values(f"{self.topic}.out")]
@@ -51,14 +51,14 @@ class WithQueues(OnNodes):
         with self.assertRaisesRegex(AssertionError, "silent"):
             worker.hear(seconds)
 
-    def worker_with_a_waiting_suspect(self):
+    def worker_with_a_waiting_suspect(self, lease_ms=LONG_LEASE_MS):
         """It runs the job `a:hold`, and has taken the suspect `s:hold` in its third delivery."""
         self.fill("s:hold")
         wait_until("the job is leased", lambda: self.take(lease_ms=100))
         (suspect,) = wait_until("its lease has expired", self.take)
         self.assertTrue(suspect.suspect)
         self.write("a:hold")
-        worker = self.work(3)
+        worker = self.work(3, lease_ms)
         worker.expect("a:hold 1")
         release = queue_pb2.Outcome(receipt=suspect.receipt, kind=queue_pb2.OUTCOME_KIND_RELEASE)
         self.queues.Settle(queue_pb2.SettleRequest(queue=self.topic, outcomes=[release]), TIMEOUT_S)
@@ -224,13 +224,47 @@ class WorkersTest(WithQueues):
         self.assertEqual(self.outputs(), [])
 
     @in_each_language()
-    def test_a_commit_that_fails_is_a_failed_attempt(self):
-        self.fill("a:send")
-        self.client.create_topic(f"{self.topic}.out", 1, 1)  # without transactions
+    def test_an_output_record_that_is_refused_is_a_failed_attempt(self):
+        self.fill("a" * 2000 + ":send")
+        self.create_output(record_bytes_max="1024")
         self.work()
         ((_, attempts, error),) = self.dead_letters(1)
         self.assertEqual((attempts, self.outputs()), (3, []))
-        self.assertIn("transactions", error.lower())
+        self.assertIn("RECORD_TOO_LARGE", error)
+
+    @in_each_language()
+    def test_a_misconfigured_output_topic_stops_the_worker_and_uses_no_attempt(self):
+        def assert_stops_with(reason, parallel):
+            worker = self.work(parallel)
+            wait_until(f"the worker has ended with {reason}", lambda: reason in worker.lines)
+            self.assertEqual(self.counts("done_total", "in_flight", "failed_total"), {"done_total": 0, "in_flight": 0, "failed_total": 0})
+
+        self.fill(*(f"{name}:send" for name in "abcde"))
+        assert_stops_with("TOPIC_NOT_FOUND", 1)
+        self.create_output(transactions="false")
+        assert_stops_with("TRANSACTIONS_DISABLED", 5)
+        self.topic += ".misnamed"
+        self.fill("a:misname")
+        assert_stops_with("INVALID_ARGUMENT", 1)
+
+    @in_each_language(but=("cpp",))  # what() cannot throw
+    def test_an_error_with_an_unprintable_message_is_a_failed_attempt(self):
+        self.fill("a:unprintable")
+        worker = self.work(2)
+        ((_, attempts, error),) = self.dead_letters(1)
+        self.assertEqual(attempts, 3)
+        self.assertIn("message is unprintable", error)
+        self.assertEqual(worker.finish()[-1], "stopped")
+        self.assertEqual(worker.errors().count(f"{self.topic}/0@0"), 3, "each attempt is logged")
+
+    @in_each_language()
+    def test_a_suspect_does_not_wait_for_a_long_job(self):
+        worker = self.worker_with_a_waiting_suspect(lease_ms=3000)
+        self.write("b")
+        worker.expect("s:hold 3")
+        worker.say("go s")
+        worker.expect("b 1")
+        self.await_counts(done_total=2, in_flight=1)
 
 
 class QueueFaultsTest(WithQueues):

@@ -1,4 +1,4 @@
-"""API keys, what a producer sends to a mock broker, and what it does without any broker."""
+"""API keys, what a client sends to a mock broker, and what a producer does without any broker."""
 
 import os
 import pathlib
@@ -9,9 +9,9 @@ from unittest import mock
 
 import drivers  # first: it puts the tests of the cluster on the path
 import grpc
-from conformance import COMMANDS, in_each_language
+from conformance import COMMANDS, Dialog, in_each_language
 from drivers import Driver
-from mock_broker import MockBroker
+from mock_broker import CompactingBroker, MockBroker
 from nodes import Cluster, wait_until
 from secured import Secured, run_cli, said
 from tls_test import Certificates
@@ -97,6 +97,14 @@ class WireTest(unittest.TestCase):
         wrong = self.start(f"http://{broker.address}", "send", 1)
         self.assertEqual(wrong.end(), 1)
         self.assertIn("is not a valid broker address", wrong.errors())
+
+    @in_each_language(but=["cpp"])  # it does not use Fetch
+    def test_a_self_fetching_member_that_has_missed_tombstones_warns_once_and_continues(self):
+        broker = self.enterContext(CompactingBroker("t"))
+        member = Dialog(self.start(broker.address, "member", "manual"))
+        self.assertEqual(member.poll(3)[:3], ["0 0 0", "0 1 1", "0 2 2"])
+        member.driver.finish()
+        self.assertEqual(member.driver.errors().count("tombstones were removed"), 1, member.driver.errors())
 
     @in_each_language(but=set(drivers.TOOLS) - {"java"})
     def test_a_shaded_jar_connects_as_the_assembled_one_does(self):

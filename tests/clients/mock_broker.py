@@ -1,4 +1,4 @@
-"""A broker on loopback that takes records, stores none, and notes what it was sent."""
+"""Mock brokers on loopback."""
 
 import concurrent.futures
 import queue
@@ -7,14 +7,17 @@ import time
 
 import grpc
 
-from flotilla.v1 import admin_pb2, admin_pb2_grpc, produce_pb2, produce_pb2_grpc, transaction_pb2, transaction_pb2_grpc
+from flotilla.v1 import admin_pb2, admin_pb2_grpc, consume_pb2, consume_pb2_grpc, group_pb2, group_pb2_grpc
+from flotilla.v1 import produce_pb2, produce_pb2_grpc, transaction_pb2, transaction_pb2_grpc
 from nodes import wait_until
 
 
 class MockBroker(
     produce_pb2_grpc.ProduceServiceServicer, admin_pb2_grpc.AdminServiceServicer, transaction_pb2_grpc.TransactionServiceServicer
 ):
-    """`refusals`: the error with which a batch is answered the first time, by its sequence. On a stream, that response waits
+    """It takes records, stores none, and notes what it was sent.
+
+    `refusals`: the error with which a batch is answered the first time, by its sequence. On a stream, that response waits
     until `in_flight` batches are unanswered.
     """
 
@@ -105,3 +108,35 @@ class MockBroker(
         self.written.append(sequence)
         placement = {"base_offset": sequence, "record_count": len(request.items[0].batch.records.records)}
         return produce_pb2.ProduceResponse(results=[{"placements": [placement]}], partition_count=1)
+
+
+class CompactingBroker(MockBroker, consume_pb2_grpc.ConsumeServiceServicer, group_pb2_grpc.GroupServiceServicer):
+    """It assigns one partition, whose values are their offsets, and removes a tombstone after the first record was fetched.
+    A real broker waits a minute for that."""
+
+    READ_SINCE_MS = 1_700_000_000_000
+
+    def __init__(self, topic):
+        super().__init__()
+        self._topic = {"name": topic, "topic_id": "0" * 32}
+        consume_pb2_grpc.add_ConsumeServiceServicer_to_server(self, self._server)
+        group_pb2_grpc.add_GroupServiceServicer_to_server(self, self._server)
+
+    def JoinGroup(self, request, context):
+        return group_pb2.JoinGroupResponse(partitions=[{"topic": self._topic, "epoch": 1}])
+
+    def Heartbeat(self, request, context):
+        return group_pb2.HeartbeatResponse()
+
+    def LeaveGroup(self, request, context):
+        return group_pb2.LeaveGroupResponse()
+
+    def Fetch(self, request, context):
+        (wanted,) = request.partitions
+        if wanted.read_since_ms == self.READ_SINCE_MS:
+            error = {"reason": "ERROR_REASON_READ_TOO_LONG", "retry": "RETRY_NEVER", "message": "tombstones were removed"}
+            return consume_pb2.FetchResponse(partitions=[{"topic": self._topic, "error": error}])
+        offset = wanted.start.offset
+        batch = {"base_offset": offset, "record_count": 1, "records": {"records": [{"value": b"%d" % offset}]}}
+        fetched = {"start_offset": offset, "batches": [batch], "next_offset": offset + 1, "read_since_ms": self.READ_SINCE_MS + offset}
+        return consume_pb2.FetchResponse(partitions=[{"topic": self._topic, **fetched}])

@@ -1,4 +1,5 @@
 // Errors: those of brokers (flotilla.v1.Error), and those of the client and the network.
+import { inspect } from "node:util";
 
 /**
  * Whether to send the same again.
@@ -50,6 +51,34 @@ export class FlotillaError extends Error {
 }
 
 export const invalid = (message: string): FlotillaError => new FlotillaError("INVALID_ARGUMENT", message);
+
+/**
+ * Calling a generator function runs none of its code.
+ * @internal
+ */
+export class GeneratorError extends FlotillaError {
+  constructor(what: string) {
+    super("INVALID_ARGUMENT", `${what} returns a generator, which has not run; use a function without * and yield`);
+  }
+
+  /** `result`: what the program's function has returned. The check also finds transpiled generators. */
+  static check(what: string, result: unknown): void {
+    const generator = result as Partial<Generator> | null | undefined;
+    if (typeof generator?.next === "function" && typeof generator.throw === "function") throw new GeneratorError(what);
+  }
+}
+
+/**
+ * A program can throw any value, including one whose `toString` or getters throw.
+ * @internal
+ */
+export function textOf(thrown: unknown, print: (thrown: unknown) => string = inspect): string {
+  try {
+    return print(thrown);
+  } catch {
+    return "an error whose message is unprintable";
+  }
+}
 
 /** Whether the error is transient. */
 export function isTransient(error: unknown): error is FlotillaError {

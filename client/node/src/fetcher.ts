@@ -1,6 +1,6 @@
 // A self-fetching member: JoinGroup says which partitions it has, Fetch reads them, and CommitOffsets commits.
 import { RECEIVE_BYTES_MAX } from "./brokers";
-import { type BrokerError, FlotillaError, fromBroker, isTransient } from "./errors";
+import { type BrokerError, FlotillaError, fromBroker, GeneratorError, isTransient } from "./errors";
 import type { AssignedPartition, FetchedPartition, FetchResponse, GetMetadataResponse, JoinGroupResponse, PollNotice } from "./generated";
 import type { Membership, Mode } from "./membership";
 import { Assignment, type ConsumedRecord, nameOf, namesOf, PartitionBuffer, type TopicPartition } from "./records";
@@ -205,7 +205,7 @@ export class Fetcher {
     if (partitions.length === 0) return;
     this.membership.setHandling(true);
     try {
-      await this.membership.options[name]?.(namesOf(partitions));
+      GeneratorError.check(name, await this.membership.options[name]?.(namesOf(partitions)));
     } catch (cause) {
       throw new CallbackError(name, { cause });
     } finally {

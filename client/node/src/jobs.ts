@@ -1,7 +1,7 @@
 // The jobs of a work queue: what a handler receives and throws, and the header that delays a job.
 import { inspect } from "node:util";
 import { show } from "./codec";
-import { invalid } from "./errors";
+import { invalid, textOf } from "./errors";
 import type { Job as LeasedJob, Outcome } from "./generated";
 import { consumed, type ConsumedRecord, nameOf } from "./records";
 import type { Transaction } from "./transaction";
@@ -16,7 +16,7 @@ export interface Job extends ConsumedRecord {
   delivery: number;
   /** From 1 to the queue's `deliveriesMax`. */
   attempt: number;
-  /** An earlier lease expired, so this may be a poison record. It runs alone. */
+  /** An earlier lease expired, so this may be a poison record. No other job starts while it runs. */
   suspect: boolean;
   /** The job was a dead letter. */
   redriven: boolean;
@@ -68,9 +68,13 @@ export const jobNameOf = (leased: LeasedJob): string => `${nameOf(leased)}@${lea
  */
 export function outcomeOf(thrown: unknown): Partial<Outcome> {
   // Through bytes, so that no half of a surrogate pair remains.
-  const shortened = (text: string): string => Buffer.from(text).toString("utf8", 0, ERROR_BYTES_MAX);
-  if (thrown instanceof RejectError) return { kind: "OUTCOME_KIND_REJECT", error: shortened(thrown.message) };
+  const error = Buffer.from(textOf(thrown, messageOf)).toString("utf8", 0, ERROR_BYTES_MAX);
+  if (thrown instanceof RejectError) return { kind: "OUTCOME_KIND_REJECT", error };
   const kind = "OUTCOME_KIND_RETRY";
-  if (thrown instanceof RetryAfterError) return { kind, delayMs: BigInt(thrown.delayMs), error: shortened(thrown.message) };
-  return { kind, error: shortened(thrown instanceof Error || typeof thrown === "string" ? String(thrown) : inspect(thrown)) };
+  return thrown instanceof RetryAfterError ? { kind, delayMs: BigInt(thrown.delayMs), error } : { kind, error };
+}
+
+function messageOf(thrown: unknown): string {
+  if (thrown instanceof RejectError || thrown instanceof RetryAfterError) return String(thrown.message);
+  return thrown instanceof Error || typeof thrown === "string" ? String(thrown) : inspect(thrown);
 }

@@ -39,6 +39,8 @@ export class Leases {
   private readonly settled: Promise<void>;
   private notices: string[] = [];
   private extendAt = 0;
+  // A suspect waits no longer for the running jobs, so that a long job does not idle the other slots.
+  private drainUntil = 0;
   private connected = false;
   private taking = false;
   private hasSuspect = false;
@@ -64,6 +66,12 @@ export class Leases {
     this.changed();
   }
 
+  /** Stops. `close` throws the first failure. */
+  fail(error: unknown): void {
+    this.failure ??= { error };
+    this.stop();
+  }
+
   /** Waits for a free slot, and makes one attempt. Returns jobs that may start now; each must be finished. */
   async take(): Promise<Job[]> {
     while (!this.stopped && !this.mayTake) await this.taker.wait();
@@ -78,7 +86,10 @@ export class Leases {
     this.taking = false;
     this.hasSuspect = jobs.some((job) => job.suspect);
     this.changed();
-    while (!this.stopped && this.hasSuspect && this.held.size > jobs.length) await this.taker.wait();
+    if (!this.hasSuspect && jobs.length > 0) this.drainUntil = performance.now() + this.request.leaseMs / 3;
+    while (!this.stopped && this.hasSuspect && this.held.size > jobs.length && performance.now() < this.drainUntil) {
+      await atMost(this.taker.wait(), this.drainUntil - performance.now());
+    }
     if (!this.stopped) return jobs;
     for (const job of jobs) this.finish(job, { kind: "OUTCOME_KIND_RELEASE" });
     return [];
@@ -108,11 +119,6 @@ export class Leases {
   private changed(): void {
     this.taker.ring();
     this.settler.ring();
-  }
-
-  private fail(error: unknown): void {
-    this.failure ??= { error };
-    this.stop();
   }
 
   private async callTake(): Promise<Job[]> {

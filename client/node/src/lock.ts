@@ -1,9 +1,10 @@
 // Locks and elections. Each has a session of its own, which is renewed while its work goes on.
 import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
+import { types } from "node:util";
 import type { Attempts, Brokers } from "./brokers";
 import { show } from "./codec";
-import { FlotillaError, invalid } from "./errors";
+import { FlotillaError, GeneratorError, invalid } from "./errors";
 import type { LockResponse, OpenSessionResponse } from "./generated";
 import { atMost } from "./waiting";
 
@@ -56,6 +57,7 @@ const VALID_SHARE = 0.9;
 export async function hold<T>(brokers: Brokers, claim: Claim, options: ElectOptions, work: (lock: HeldLock) => T | Promise<T>): Promise<T> {
   if (typeof claim.name !== "string") throw invalid(`the name is ${show(claim.name)}; it has to be a path such as "/billing/nightly"`);
   if (typeof work !== "function") throw invalid(`the work is ${show(work)}; it has to be a function, and options come after it`);
+  if (types.isGeneratorFunction(work)) throw new GeneratorError("the work"); // it would run after the release
   const end = performance.now() + (options.waitMs ?? Infinity);
   // A waiter whose session ends has lost only its queue position, so it queues again.
   for (let openTimeoutMs = brokers.timeoutMs; ; openTimeoutMs = brokers.timeoutMs + end - performance.now()) {

@@ -2,9 +2,9 @@
 import { setMaxListeners } from "node:events";
 import type { Brokers } from "./brokers";
 import { show } from "./codec";
-import { FlotillaError, invalid } from "./errors";
+import { FlotillaError, invalid, textOf } from "./errors";
 import { type ConsumedRecord, offsetOf, type TopicPartition } from "./records";
-import { atMost } from "./waiting";
+import { atMost, warn } from "./waiting";
 
 export interface SourceOptions {
   /** The most records in a batch. In a group at most this many are redelivered when the program is killed. Default: 500. */
@@ -65,7 +65,7 @@ export abstract class RecordSource implements AsyncIterable<ConsumedRecord> {
     const { maxRecords = 1, signal } = settings;
     if (!Number.isInteger(maxRecords) || maxRecords < 0) throw invalid(`maxRecords is ${show(maxRecords)}; it has to be 1 or more`);
     // A loop leaves the group and throws its own errors; an error of the callbacks of `poll` can only be thrown here.
-    const end = (): void => void this.closeWithin(Infinity).catch((error) => process.emitWarning(error));
+    const end = (): void => void this.closeWithin(Infinity).catch((error) => warn(textOf(error)));
     signal?.addEventListener("abort", end, { once: true });
     if (signal?.aborted) end();
   }

@@ -3,7 +3,7 @@ import { randomUUID } from "node:crypto";
 import { explicitPartitionOf, keyOf, serialize, serializeItem, within } from "./batches";
 import type { Brokers } from "./brokers";
 import { decode, methodNamed, show } from "./codec";
-import { FlotillaError, invalid, isTransient } from "./errors";
+import { FlotillaError, GeneratorError, invalid, isTransient } from "./errors";
 import type { CommitResponse } from "./generated";
 import type { RecordInput } from "./producer";
 
@@ -72,7 +72,7 @@ export class Transaction {
   static async collectWrites(body: (transaction: Transaction) => unknown): Promise<Buffer[]> {
     const transaction = new Transaction();
     try {
-      await body(transaction);
+      GeneratorError.check("the handler", await body(transaction));
     } finally {
       transaction.ended = true;
     }

@@ -1,8 +1,7 @@
 // A worker of a work queue: it runs a handler for each job.
-import { inspect } from "node:util";
 import { type Brokers, RECEIVE_BYTES_MAX } from "./brokers";
 import { show } from "./codec";
-import { invalid } from "./errors";
+import { FlotillaError, GeneratorError, invalid, textOf } from "./errors";
 import type { Job as LeasedJob, Outcome } from "./generated";
 import { type Job, jobNameOf, jobOf, outcomeOf, RejectError, RetryAfterError } from "./jobs";
 import { Leases } from "./leases";
@@ -46,6 +45,15 @@ export type JobHandler = (job: Job) => unknown;
 // The outcomes and extensions of all slots fit one call.
 const PARALLEL_MAX = 1_000;
 const ORDERS = { key: "QUEUE_ORDER_KEY", none: "QUEUE_ORDER_NONE" } as const;
+const MISCONFIGURED_REASONS = [
+  "TOPIC_NOT_FOUND",
+  "PARTITION_NOT_FOUND",
+  "TRANSACTIONS_DISABLED",
+  "TOPIC_READ_ONLY",
+  "TOPIC_IS_COPY",
+  "PERMISSION_DENIED",
+  "UNAUTHENTICATED",
+];
 
 /** @internal */
 export async function work(brokers: Brokers, options: WorkOptions, handler: JobHandler): Promise<void> {
@@ -90,27 +98,40 @@ function checkRange(name: string, value: number, min: number, max: number): void
 }
 
 async function dispatch(leases: Leases, run: (leased: LeasedJob) => Promise<Partial<Outcome> | undefined>): Promise<void> {
+  const stopAndRelease = (error: unknown): Partial<Outcome> => {
+    leases.fail(error);
+    return { kind: "OUTCOME_KIND_RELEASE" };
+  };
   while (!leases.stopped) {
-    for (const leased of await leases.take()) void run(leased).then((outcome) => leases.finish(leased, outcome));
+    for (const leased of await leases.take()) void run(leased).catch(stopAndRelease).then((outcome) => leases.finish(leased, outcome));
   }
   await leases.close();
 }
 
-// No outcome: the job's transaction has taken its place.
+// No outcome: the job's transaction has taken its place. Throws only an error that is not the job's fault.
 async function serve(brokers: Brokers, queue: string, handler: JobHandler, leased: LeasedJob): Promise<Partial<Outcome> | undefined> {
+  let committing = false;
   try {
     const writes = await Transaction.collectWrites((transaction) => {
       const job = jobOf(leased, transaction);
       return inTrace(job, () => handler(job));
     });
     if (writes.length === 0) return { kind: "OUTCOME_KIND_DONE" };
+    committing = true;
     const { committed } = await commit(brokers, { queue, receipts: [leased.receipt] }, writes);
     if (!committed) warn(`queue ${queue}: job ${jobNameOf(leased)} is stale, and its transaction was not committed`);
     return undefined;
   } catch (error) {
+    if (error instanceof GeneratorError || (committing && isMisconfigured(error))) throw error;
     if (!(error instanceof RejectError || error instanceof RetryAfterError)) {
-      warn(`queue ${queue}: attempt ${leased.attempt} of job ${jobNameOf(leased)} failed: ${inspect(error)}`);
+      warn(`queue ${queue}: attempt ${leased.attempt} of job ${jobNameOf(leased)} failed: ${textOf(error)}`);
     }
     return outcomeOf(error);
   }
+}
+
+// Whether a commit has failed because of its topic or the worker's credentials, so that the next job would fail too.
+function isMisconfigured(error: unknown): boolean {
+  if (!(error instanceof FlotillaError)) return false;
+  return MISCONFIGURED_REASONS.includes(error.reason) || ["topic", "topic.name"].includes(error.metadata.field);
 }

@@ -17,6 +17,7 @@ from typing import Any, AsyncContextManager, AsyncIterator, Awaitable, Callable,
 
 from flotilla import client as blocking
 from flotilla.aio_sources import AsyncConsumer, AsyncProcessor, AsyncReader, on_thread
+from flotilla.callbacks import check_plain_function
 from flotilla.compacted import CompactedTopic
 from flotilla.delivery import Delivery
 from flotilla.errors import Error
@@ -126,6 +127,7 @@ class AsyncClient:
 @contextlib.asynccontextmanager
 async def _holding(make: Callable[..., Lock], name: str, **options: Any) -> AsyncIterator[Lock]:
     if options.get("on_lost") is not None:
+        check_plain_function("on_lost", options["on_lost"])
         options["on_lost"] = functools.partial(asyncio.get_running_loop().call_soon_threadsafe, options["on_lost"])
     lock = make(name, **options)
     try:
@@ -170,12 +172,12 @@ class AsyncWorker:
         """Cancelling it is stop(): the running handlers finish first."""
         event_loop = asyncio.get_running_loop()
 
-        async def handle(job: Job) -> None:
+        async def handle(job: Job) -> object:
             task = asyncio.current_task()
             self._worker.callers.add(task)
             try:
-                if inspect.isawaitable(result := handler(job)):
-                    await result
+                result = handler(job)
+                return await result if inspect.isawaitable(result) else result
             finally:
                 self._worker.callers.discard(task)
 

@@ -87,22 +87,21 @@ class _Calls:
         with contextlib.suppress(RuntimeError):  # Python ends, and closes the source itself
             self._pending = _start(run, daemon=False)
 
-    def call_back(self, callback: Callable[[list[TopicPartition]], Any], partitions: list[TopicPartition]) -> None:
+    def call_back(self, callback: Callable[[list[TopicPartition]], Any], partitions: list[TopicPartition]) -> object:
         """From a call's thread: runs a rebalance callback in the event loop, unless that has ended."""
 
-        async def run() -> None:
+        async def run() -> object:
             _calling_back.set(self)
-            if inspect.isawaitable(result := callback(partitions)):
-                await result
+            result = callback(partitions)
+            return await result if inspect.isawaitable(result) else result
 
         event_loop = self._event_loop
         if event_loop is None or not event_loop.is_running():
-            return
+            return None
         outcome = asyncio.run_coroutine_threadsafe(run(), event_loop)
         while event_loop.is_running() and not outcome.done():
             concurrent.futures.wait([outcome], WAIT_S / 10)
-        if outcome.done() and not outcome.cancelled():
-            outcome.result()
+        return outcome.result() if outcome.done() and not outcome.cancelled() else None
 
 
 class _Cursor:

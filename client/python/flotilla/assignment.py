@@ -7,6 +7,7 @@ import time
 from collections import deque
 from typing import Any, Callable, Iterable, NamedTuple, Optional
 
+from flotilla.callbacks import not_run_error
 from flotilla.errors import Error, Retry, error_of
 from flotilla.member import Member
 from flotilla.process import log
@@ -39,6 +40,7 @@ class _Partition:
     consumed: int  # the offset to commit
     position: int  # the offset to fetch
     paused: bool = False
+    read_since_ms: int = 0  # FetchedPartition.read_since_ms
 
 
 class Assignment:
@@ -142,7 +144,10 @@ class Assignment:
         first = self._fetches * (ITEMS_MAX if len(active) > ITEMS_MAX else 1) % len(active)  # no partition starves
         active = (active[first:] + active[:first])[:ITEMS_MAX]
         request = consume_pb2.FetchRequest(
-            partitions=[{"topic": one.topic, "partition": one.number, "start": {"offset": one.position}} for one in active],
+            partitions=[
+                {"topic": one.topic, "partition": one.number, "start": {"offset": one.position}, "read_since_ms": one.read_since_ms}
+                for one in active
+            ],
             max_wait_ms=int(1000 * min(wait, FETCH_WAIT_S)),
             max_bytes=int(FETCH_BYTES * share),
             receive_bytes_max=RECEIVE_BYTES_MAX,
@@ -177,6 +182,7 @@ class Assignment:
             if not records and fetched.next_offset > partition.position:  # compaction has removed them
                 partition.consumed = max(partition.consumed, fetched.next_offset)
             partition.position = max(partition.position, fetched.next_offset)
+            partition.read_since_ms = fetched.read_since_ms
             return None
         error = error_of(fetched.error)
         if error.reason == "OFFSET_OUT_OF_RANGE":
@@ -184,6 +190,11 @@ class Assignment:
             partition.position = fetched.log_start_offset if offset < fetched.log_start_offset else fetched.high_watermark
             text = "group %s: %s/%d: offset %d is out of range; continuing at offset %d"
             log.warning(text, self._member.group, partition.topic.name, partition.number, offset, partition.position)
+            return None
+        if error.reason == "READ_TOO_LONG":
+            partition.read_since_ms = 0
+            text = "group %s: %s/%d: tombstones were removed before the group read them (tombstone_retention_ms); continuing at offset %d"
+            log.warning(text, self._member.group, partition.topic.name, partition.number, partition.position)
             return None
         if error.reason in _GONE:  # the node may be behind; if the topic was deleted, JoinGroup says so
             error.retry = Retry.SAFE
@@ -213,7 +224,7 @@ def _refused(error: Error, keys: list[TopicPartition]) -> list[TopicPartition]:
 
 def _call(callback: Callback, partitions: list[TopicPartition]) -> None:
     try:
-        if callback is not None and partitions:
-            callback(sorted(partitions))
+        if callback is not None and partitions and (not_run := not_run_error("a rebalance callback", callback(sorted(partitions)))):
+            raise not_run
     except Error as error:
         raise CallbackFailed(error) from None

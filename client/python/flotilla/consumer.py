@@ -105,7 +105,7 @@ class Consumer(RecordSource):
         if offset < 0:
             raise ValueError(f"the offset {offset} is negative")
         key, found = TopicPartition(*partition), self._assigned().find(partition)
-        found.position, found.consumed = offset, min(found.consumed, offset)
+        found.position, found.consumed, found.read_since_ms = offset, min(found.consumed, offset), 0
         drop_buffered(self._buffer, key)
         for records in (self._processed, self._returned):
             records[:] = [record for record in records if record[:2] != key or record.offset < offset]

@@ -28,7 +28,7 @@ class Job(NamedTuple):
     timestamp_ms: int
     delivery: int  # from 1
     attempt: int  # from 1 to the queue's deliveries_max
-    suspect: bool  # an earlier lease expired, so it may be a poison record; it runs alone
+    suspect: bool  # an earlier lease expired, so it may be a poison record; no other job starts while it runs
     redriven: bool  # it was a dead letter
     transaction: Transaction  # its records are committed together with the job, when the handler returns
 
@@ -72,7 +72,10 @@ def outcome_of(failure: BaseException) -> queue_pb2.Outcome:
     """Without the receipt."""
     if isinstance(failure, KeyboardInterrupt):
         return queue_pb2.Outcome(kind=queue_pb2.OUTCOME_KIND_RELEASE)
-    text = str(failure) if isinstance(failure, (Reject, RetryAfter)) else f"{type(failure).__name__}: {failure}"
+    try:
+        text = str(failure) if isinstance(failure, (Reject, RetryAfter)) else f"{type(failure).__name__}: {failure}"
+    except Exception:
+        text = f"{type(failure).__name__} (its message is unprintable)"
     return queue_pb2.Outcome(
         kind=queue_pb2.OUTCOME_KIND_REJECT if isinstance(failure, Reject) else queue_pb2.OUTCOME_KIND_RETRY,
         delay_ms=failure.delay_ms if isinstance(failure, RetryAfter) else None,

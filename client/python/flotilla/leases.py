@@ -36,6 +36,7 @@ class Leases:
         self._extend_at = 0.0
         self._taking = False
         self._has_suspect = False
+        self._drain_until = 0.0  # a suspect waits no longer for the running jobs, so that a long job does not idle the other slots
         self._stopped = False
         self._closed = False
         self._failure: BaseException | None = None
@@ -65,13 +66,17 @@ class Leases:
             outcomes, self._outcomes = self._outcomes, []
         jobs = self._call_take(free, outcomes)
         with self._changed:
+            now = time.monotonic()
             if not self._held:
-                self._extend_at = time.monotonic() + self._request.lease_ms / 3000
+                self._extend_at = now + self._request.lease_ms / 3000
             self._held.update((job.receipt, job) for job in jobs)
             self._taking = False
             self._has_suspect = any(job.suspect for job in jobs)
             self._changed.notify_all()
-            self._changed.wait_for(lambda: self._stopped or not self._has_suspect or len(self._held) == len(jobs))
+            if self._has_suspect:
+                self._changed.wait_for(lambda: self._stopped or len(self._held) == len(jobs), self._drain_until - now)
+            elif jobs:
+                self._drain_until = now + self._request.lease_ms / 3000
             if not self._stopped:
                 return jobs
             self._release(jobs)

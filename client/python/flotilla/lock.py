@@ -7,6 +7,7 @@ import threading
 import time
 from typing import Any, Callable
 
+from flotilla.callbacks import check_plain_function
 from flotilla.errors import Error, Retry
 from flotilla.process import in_process, log
 from flotilla.transport import Transport
@@ -100,6 +101,7 @@ class Lock:
         wait: float | None,
         on_lost: Callable[[], object] | None,
     ) -> None:
+        check_plain_function("on_lost", on_lost)
         self.name = request.name = request.name if request.name.startswith("/") else "/" + request.name
         #: Larger than the tokens of all earlier holders. 0 for a semaphore.
         self.token = 0

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import contextvars
-import inspect
 import queue
 import threading
 import time
 from typing import Callable
 
 from flotilla import tracing
+from flotilla.callbacks import not_run_error
+from flotilla.errors import Error
 from flotilla.jobs import Job, Reject, RetryAfter, job_of, name_of, outcome_of
 from flotilla.leases import Leases
 from flotilla.process import log
@@ -19,6 +20,15 @@ from flotilla.v1 import queue_pb2, transaction_pb2
 PARALLEL_MAX = 1000  # the outcomes and extensions of all slots fit one call
 LEASE_S_MIN, LEASE_S_MAX = 0.1, 12 * 3600
 ORDERS = {None: queue_pb2.QUEUE_ORDER_UNSPECIFIED, "none": queue_pb2.QUEUE_ORDER_NONE, "key": queue_pb2.QUEUE_ORDER_KEY}
+MISCONFIGURED_REASONS = (
+    "TOPIC_NOT_FOUND",
+    "PARTITION_NOT_FOUND",
+    "TRANSACTIONS_DISABLED",
+    "TOPIC_READ_ONLY",
+    "TOPIC_IS_COPY",
+    "PERMISSION_DENIED",
+    "UNAUTHENTICATED",
+)
 
 
 class Worker:
@@ -53,7 +63,8 @@ class Worker:
         or its transaction fails. See also Reject and RetryAfter.
 
         Raises an Error that a retry cannot fix, after the running handlers have ended. Once the worker has reached the cluster it waits
-        out any outage. A KeyboardInterrupt stops the worker, and releases the job that it has interrupted.
+        out any outage. A KeyboardInterrupt stops the worker, and releases the job that it has interrupted. So does the Error of a
+        misconfigured output topic, and the TypeError for a handler that returns a generator or a coroutine.
         """
         if self._started:
             raise RuntimeError("a worker runs once; make another with client.worker()")
@@ -81,8 +92,11 @@ class Worker:
         ready: queue.SimpleQueue[queue_pb2.Job | None] = queue.SimpleQueue()
 
         def serve() -> None:
-            while (leased := ready.get()) is not None:
-                self._handle(handler, leased)
+            try:
+                while (leased := ready.get()) is not None:
+                    self._handle(handler, leased)
+            except BaseException as failure:  # or the lease of its job would be extended for ever
+                self._leases.stop(failure)
 
         threads = []
         try:
@@ -124,18 +138,24 @@ class Worker:
         finally:
             trace.leave()
             job.transaction.end()
-        if inspect.iscoroutine(result):  # else the job would be done without having run
-            result.close()
-            self._leases.stop(TypeError("the handler is a coroutine function; use the worker of flotilla.aio"))
-            return queue_pb2.Outcome(kind=queue_pb2.OUTCOME_KIND_RELEASE)
+        if not_run := not_run_error("the handler", result):
+            return self._stop_and_release(not_run)
         if not (writes := job.transaction.writes()):
             return queue_pb2.Outcome(kind=queue_pb2.OUTCOME_KIND_DONE)
-        response = self._transport.transactions.Commit(
-            transaction_pb2.CommitRequest(writes=writes, queue=self._queue, receipts=[leased.receipt])
-        )
+        request = transaction_pb2.CommitRequest(writes=writes, queue=self._queue, receipts=[leased.receipt])
+        try:
+            response = self._transport.transactions.Commit(request)
+        except Error as error:
+            if not _is_misconfigured(error):
+                raise
+            return self._stop_and_release(error)
         if not response.committed:
             log.warning("queue %s: job %s is stale, and its transaction was not committed", self._queue, name_of(leased))
         return None
+
+    def _stop_and_release(self, failure: Exception) -> queue_pb2.Outcome:
+        self._leases.stop(failure)
+        return queue_pb2.Outcome(kind=queue_pb2.OUTCOME_KIND_RELEASE)
 
     # --- For the other modules
 
@@ -143,6 +163,11 @@ class Worker:
         """Until run() has ended, if it has begun."""
         if self._started:
             self._ended.wait(max(0, deadline - time.monotonic()))
+
+
+def _is_misconfigured(error: Error) -> bool:
+    """Whether a commit has failed because of its topic or the worker's credentials, so that the next job would fail too."""
+    return error.reason in MISCONFIGURED_REASONS or error.metadata.get("field") in ("topic", "topic.name")
 
 
 def check_worker_options(parallel: int, lease: float, order: str | None) -> None:

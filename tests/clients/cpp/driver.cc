@@ -397,6 +397,7 @@ JobOutcome RunSteps(const Job& job, Transaction& transaction, GoLines& go) {
   for (std::string step; std::getline(steps, step, ':');) {
     if (step == "hold") go.Await(name);
     if (step == "send") transaction.Send(std::string(job.topic) + ".out", {.value = name});
+    if (step == "misname") transaction.Send("a b", {.value = name});
     if (step == "fail") throw std::runtime_error("out of paper");
     if (step == "reject") return JobOutcome::Reject("no such address");
     if (step == "later") return JobOutcome::Retry("not yet", std::chrono::hours(1));

@@ -6,7 +6,7 @@ import * as zlib from "node:zlib";
 import { install, startNodes, stopAll, until, unusedAddress } from "./nodes.mjs";
 import { Relay } from "./relay.mjs";
 
-const { connect } = install().client;
+const { connect, RejectError } = install().client;
 
 let node, client;
 async function startCluster(advertise) {
@@ -177,6 +177,36 @@ test("a callback's error ends the poll, even one that looks transient", async ()
   const consumer = client.consume(topic, { group: topic, onAssigned: () => unreachable.admin.getHealth() });
   await assert.rejects(nextBatch(consumer), { name: "FlotillaError" });
   await consumer.close();
+});
+
+test("a generator function is refused as a handler, and nothing counts as processed", async () => {
+  const topic = await fill("generators", 1);
+  const refused = { reason: "INVALID_ARGUMENT", message: /returns a generator/ };
+  const signal = AbortSignal.timeout(30_000);
+  for (const handler of [function* () {}, async function* () {}]) {
+    await assert.rejects(client.work({ queue: topic, topics: topic, signal }, handler), refused);
+    await assert.rejects(client.process({ group: topic, topics: topic, signal }, handler), refused);
+    await assert.rejects(client.transact(handler), refused);
+    await assert.rejects(client.lock(topic, handler), refused);
+    const consumer = client.consume(topic, { group: topic, onAssigned: handler });
+    await assert.rejects(nextBatch(consumer), refused);
+    await consumer.close();
+  }
+  const { doneTotal, failedTotal, inFlight } = (await client.admin.getQueue({ queue: topic })).counts;
+  assert.deepEqual([doneTotal, failedTotal, inFlight, ...(await committed(topic))], [0n, 0n, 0n, 0n]);
+});
+
+test("a handler may throw any value", async (t) => {
+  t.mock.method(process, "emitWarning", () => undefined);
+  const values = [undefined, null, Symbol("a"), Object.create(null), Object.assign(new RejectError(), { message: 7 })];
+  const topic = await fill("thrown", values.length);
+  const stopping = new AbortController();
+  const options = { queue: topic, topics: topic, deliveriesMax: 1, signal: stopping.signal };
+  await client.work(options, ({ offset }) => {
+    if (Number(offset) === values.length - 1) stopping.abort();
+    throw values[offset];
+  });
+  assert.equal((await client.admin.getQueue({ queue: topic })).counts.failedTotal, BigInt(values.length));
 });
 
 test("an unknown option causes one warning, and a config value may be a number", async (t) => {

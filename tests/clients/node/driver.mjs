@@ -70,7 +70,9 @@ async function runSteps(job) {
   for (const step of steps) {
     if (step === "hold") await gate(name).opened;
     if (step === "send") job.transaction.send(`${topic}.out`, { value: name });
+    if (step === "misname") job.transaction.send("a b", { value: name });
     if (step === "fail") throw new Error("out of paper");
+    if (step === "unprintable") throw Object.defineProperty(new Error(), "message", { get: () => job.missing.text });
     if (step === "reject") throw new RejectError("no such address");
     if (step === "later") throw new RetryAfterError(3_600_000);
   }

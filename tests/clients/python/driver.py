@@ -333,6 +333,11 @@ def steer_worker(worker, close):
     return event_of
 
 
+class Unprintable(Exception):
+    def __str__(self):
+        return self.missing
+
+
 def steps_of(job, topic):
     """Runs the steps of the job's value, and yields its name at `hold`."""
     say(f"{job.value.decode()} {job.delivery}")
@@ -343,6 +348,10 @@ def steps_of(job, topic):
             yield name
         elif step == "send":
             job.transaction.send(f"{topic}.out", name)
+        elif step == "misname":
+            job.transaction.send("a b", name)
+        elif step == "unprintable":
+            raise Unprintable
         else:
             raise failures[step]
 

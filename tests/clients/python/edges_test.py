@@ -13,12 +13,24 @@ from unittest import mock
 from client_test import PACKAGE, program  # first: it puts the package on the path
 import flotilla
 from flotilla.partitioner import keyless_partition, partition_of
-from flotilla.v1 import consume_pb2, consume_pb2_grpc, group_pb2
+from flotilla.v1 import consume_pb2, consume_pb2_grpc, group_pb2, queue_pb2
 from nodes import PATIENCE_S, wait_until
 from ports import free_ports
 from scene import ClusterTest, main
 
 LONG_SESSION = {"session": 600}  # a member that does not leave fails the test
+
+
+def generator(*_):
+    yield
+
+
+async def async_generator(*_):
+    yield
+
+
+async def coroutine(*_):
+    pass
 
 
 class OnOneNode(ClusterTest):
@@ -36,6 +48,10 @@ class OnOneNode(ClusterTest):
 
     def group(self):
         return self.connected.groups.GetGroup(group_pb2.GetGroupRequest(group=self.topic))
+
+    def assert_no_job_has_run(self):
+        counts = self.connected.queues.GetQueue(queue_pb2.GetQueueRequest(queue=self.topic)).counts
+        self.assertEqual((counts.done_total, counts.failed_total, counts.in_flight), (0, 0, 0))
 
     def assert_it_leaves_at(self, offset):
         wait_until("the member has left", lambda: not self.group().members)
@@ -62,6 +78,22 @@ class BlockingTest(OnOneNode):
         kept = iter(consumer)
         self.assertEqual(next(kept).offset, 0)
         self.assertEqual([record.offset for record in next(consumer.batches())], [0, 1])
+
+    def test_a_handler_or_callback_whose_call_runs_nothing_is_refused(self):
+        self.fill(1)
+        for function in (generator, async_generator, coroutine):
+            with self.assertRaisesRegex(TypeError, "the handler returned a .* has not run"):
+                self.connected.worker(self.topic, self.topic).run(function)
+            self.assert_no_job_has_run()
+            with self.connected.consume(self.topic, self.topic, on_assigned=function) as consumer:
+                self.assertRaisesRegex(TypeError, "callback returned a .* has not run", consumer.poll, PATIENCE_S)
+            self.assertRaisesRegex(TypeError, "on_lost would never run", self.connected.lock, "a", on_lost=function)
+
+    def test_a_failure_outside_the_handler_stops_the_worker_and_releases_the_job(self):
+        self.fill(1)
+        with mock.patch("flotilla.worker.log.warning", side_effect=MemoryError), self.assertRaises(MemoryError):
+            self.connected.worker(self.topic, self.topic, parallel=2).run(lambda job: 1 / 0)
+        self.assert_no_job_has_run()
 
     def test_poll_and_commit_fail_after_close(self):
         self.fill(1)
@@ -207,6 +239,25 @@ class AsyncioTest(OnOneNode):
             await asyncio.to_thread(self.assert_it_leaves_at, 3)
 
         asyncio.run(scene())
+
+    def test_a_handler_or_callback_whose_call_runs_nothing_is_refused(self):
+        self.fill(1)
+
+        async def without_await(_):
+            return coroutine()
+
+        async def scene(function):
+            with self.assertRaisesRegex(TypeError, "the handler returned a .* has not run"):
+                await asyncio.wait_for(self.aio.worker(self.topic, self.topic).run(function), PATIENCE_S)
+            self.assert_no_job_has_run()
+            async with self.aio.consume(self.topic, self.topic, on_assigned=function) as consumer:
+                with self.assertRaisesRegex(TypeError, "callback returned a .* has not run"):
+                    await consumer.poll(PATIENCE_S)
+            with self.assertRaisesRegex(TypeError, "on_lost would never run"):
+                await self.aio.lock("a", on_lost=function).__aenter__()
+
+        for function in (generator, async_generator, without_await):
+            asyncio.run(scene(function))
 
     def test_callbacks_may_await_the_consumer(self):
         self.fill(5)

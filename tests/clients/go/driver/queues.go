@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 	"strings"
 	"sync"
@@ -49,8 +50,12 @@ func runSteps(ctx context.Context, job flotilla.Job) error {
 			<-gate(steps[0])
 		case "send":
 			check(job.Transaction.Send(ctx, topic+".out", flotilla.Record{Value: []byte(steps[0])}))
+		case "misname":
+			check(job.Transaction.Send(ctx, "a b", flotilla.Record{Value: []byte(steps[0])}))
 		case "fail":
 			return errors.New("out of paper")
+		case "unprintable":
+			return (*fs.PathError)(nil) // its methods Error and Unwrap panic
 		case "reject":
 			return flotilla.Reject(errors.New("no such address"))
 		case "later":

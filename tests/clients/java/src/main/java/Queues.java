@@ -17,6 +17,15 @@ import java.util.concurrent.CountDownLatch;
 record Queues(Flotilla client, String topic, List<String> arguments) {
   private static final Map<String, CountDownLatch> GATES = new ConcurrentHashMap<>();
 
+  private static final class Unprintable extends RuntimeException {
+    private static final long serialVersionUID = 1;
+
+    @Override
+    public String getMessage() {
+      throw new IllegalStateException("no message");
+    }
+  }
+
   Queues(Driver driver) {
     this(driver.client(), driver.topic(), driver.arguments());
   }
@@ -72,7 +81,9 @@ record Queues(Flotilla client, String topic, List<String> arguments) {
       switch (step) {
         case "hold" -> gate(steps.get(0)).await();
         case "send" -> job.transaction().send(topic + ".out", null, steps.get(0));
+        case "misname" -> job.transaction().send("a b", null, steps.get(0));
         case "fail" -> throw new IOException("out of paper");
+        case "unprintable" -> throw new Unprintable();
         case "reject" -> throw new RejectException("no such address");
         case "later" -> throw new RetryAfterException(Duration.ofHours(1), "busy");
         default -> throw new IllegalArgumentException(step);

@@ -38,6 +38,7 @@ final class FetchBuffer {
       }
     }
     state.fetchOffset = fetched.getNextOffset();
+    state.readSinceMs = fetched.getReadSinceMs();
   }
 
   /** Makes the next buffered record a current one. */

@@ -342,7 +342,8 @@ final class FetchingMember extends Member {
     FetchRequest.Builder request = FetchRequest.newBuilder()
         .setMaxWaitMs(waitMs).setReceiveBytesMax(Brokers.RECEIVE_BYTES_MAX).setBriefBatches(true);
     wanted.stream().limit(PARTITIONS_PER_CALL_MAX).forEach(state -> request.addPartitionsBuilder()
-        .setTopic(state.topic).setPartition(state.id.partition()).getStartBuilder().setOffset(state.fetchOffset));
+        .setTopic(state.topic).setPartition(state.id.partition()).setReadSinceMs(state.readSinceMs)
+        .getStartBuilder().setOffset(state.fetchOffset));
     FetchResponse response = calls.attempt(ConsumeServiceGrpc.getFetchMethod(), request.build());
     if (response == null) {
       return;
@@ -370,6 +371,10 @@ final class FetchingMember extends Member {
           ? fetched.getLogStartOffset() : fetched.getHighWatermark();
       calls.warn(state.id + ": offset " + state.fetchOffset + " is out of range; continuing at " + next);
       records.seek(state, next);
+    } else if (failure.reason().equals("READ_TOO_LONG")) {
+      calls.warn(state.id + ": tombstones were removed before the group read them (tombstone_retention_ms); "
+          + "continuing at " + state.fetchOffset);
+      state.readSinceMs = 0;
     } else if (!failure.isTransient() && !failure.reason().equals("TOPIC_NOT_FOUND")) {
       throw failure;
     }

@@ -23,7 +23,7 @@ public final class Job extends ConsumedRecord {
     return leased.getAttempt();
   }
 
-  /** An earlier lease expired, so this may be a poison record. It runs alone. */
+  /** An earlier lease expired, so this may be a poison record. No other job starts while it runs. */
   public boolean isSuspect() {
     return leased.getSuspect();
   }

@@ -49,6 +49,8 @@ final class Leases {
   private long extendAt;
   private boolean taking;
   private boolean hasSuspect;
+  /** A suspect waits no longer for the running jobs, so that a long job does not idle the other slots. */
+  private long drainUntil = System.nanoTime();
   private boolean stopped;
   private boolean closed;
   private RuntimeException failure;
@@ -99,7 +101,7 @@ final class Leases {
     TakeRequest.Builder next = request.toBuilder().setMaxWaitMs(TAKE_WAIT_MS);
     List<NamedOutcome> outcomes;
     synchronized (this) {
-      if (!await(this::mayTake)) {
+      if (!await(this::mayTake, Long.MAX_VALUE)) {
         return List.of();
       }
       taking = true;
@@ -115,7 +117,10 @@ final class Leases {
       taking = false;
       hasSuspect = jobs.stream().anyMatch(Job::getSuspect);
       notifyAll();
-      if (await(() -> !hasSuspect || held.size() == jobs.size())) {
+      if (!hasSuspect && !jobs.isEmpty()) {
+        drainUntil = System.nanoTime() + extendEveryNanos;
+      }
+      if (await(() -> !hasSuspect || held.size() == jobs.size(), drainUntil - System.nanoTime())) {
         return jobs;
       }
       jobs.forEach(job -> finish(job, Outcome.newBuilder().setKind(OutcomeKind.OUTCOME_KIND_RELEASE)));
@@ -152,10 +157,12 @@ final class Leases {
   }
 
   /** With the monitor held. False: stopped. An interrupt stops the worker. */
-  private boolean await(BooleanSupplier condition) {
+  private boolean await(BooleanSupplier condition, long timeoutNanos) {
+    long start = System.nanoTime();
     try {
-      while (!stopped && !condition.getAsBoolean()) {
-        wait();
+      for (long leftNanos = timeoutNanos; leftNanos > 0 && !stopped && !condition.getAsBoolean(); ) {
+        NANOSECONDS.timedWait(this, leftNanos);
+        leftNanos = timeoutNanos - (System.nanoTime() - start);
       }
     } catch (InterruptedException interruption) {
       fail(FlotillaException.interrupted());

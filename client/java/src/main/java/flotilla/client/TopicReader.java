@@ -163,7 +163,6 @@ public final class TopicReader extends RecordSource {
       FetchedPartition fetched = message.getBatches();
       PartitionState state = stateOf(fetched.getPartition());
       records.add(state, fetched);
-      state.readSinceMs = fetched.getReadSinceMs();
     } else if (message.hasEnded()) {
       stateOf(message.getEnded().getPartition()).ended = true;
     }

@@ -7,6 +7,8 @@ import flotilla.v1.OutcomeKind;
 import flotilla.v1.ProduceRequest;
 import flotilla.v1.TransactionServiceGrpc;
 import io.grpc.Deadline;
+import java.io.PrintWriter;
+import java.io.Writer;
 import java.lang.System.Logger.Level;
 import java.util.List;
 import java.util.Objects;
@@ -22,6 +24,8 @@ import java.util.concurrent.atomic.AtomicBoolean;
 public final class Worker {
   /** A dead letter keeps no more bytes of an error. */
   private static final int ERROR_CHARACTERS_MAX = 1024;
+  private static final Set<String> MISCONFIGURED_REASONS = Set.of("TOPIC_NOT_FOUND", "PARTITION_NOT_FOUND",
+      "TRANSACTIONS_DISABLED", "TOPIC_READ_ONLY", "TOPIC_IS_COPY", "PERMISSION_DENIED", "UNAUTHENTICATED");
 
   private final Brokers brokers;
   private final String queue;
@@ -45,7 +49,8 @@ public final class Worker {
    * {@link RetryAfterException}.
    *
    * <p>An error that a retry cannot fix, or an interrupt, stops the worker, and is thrown as a FlotillaException after
-   * the running handlers have ended. Once the worker has reached the cluster it waits out any outage.
+   * the running handlers have ended. Once the worker has reached the cluster it waits out any outage. A misconfigured
+   * output topic is such an error, and uses no attempt.
    */
   public void run(RecordHandler<Job, ?> handler) {
     if (started.getAndSet(true)) {
@@ -101,8 +106,7 @@ public final class Worker {
       if (writes.isEmpty()) {
         outcome.setKind(OutcomeKind.OUTCOME_KIND_DONE);
       } else {
-        commit(leased, writes);
-        outcome = null;
+        outcome = commit(leased, writes);
       }
     } catch (RejectException rejected) {
       outcome.setKind(OutcomeKind.OUTCOME_KIND_REJECT).setError(shortened(rejected.getMessage()));
@@ -112,9 +116,8 @@ public final class Worker {
       outcome.setKind(OutcomeKind.OUTCOME_KIND_RELEASE);
       leases.fail(FlotillaException.interrupted());
     } catch (Throwable failure) {
-      outcome.setError(shortened(failure.toString()));
-      Brokers.LOG.log(Level.WARNING,
-          "queue " + queue + ": attempt " + leased.getAttempt() + " of job " + Job.nameOf(leased) + " failed", failure);
+      outcome.setError(shortened(textOf(failure)));
+      logFailure(leased, failure);
     } finally {
       handling.remove(Thread.currentThread());
       leaveTrace.run();
@@ -122,13 +125,47 @@ public final class Worker {
     }
   }
 
-  private void commit(flotilla.v1.Job leased, List<ProduceRequest> writes) {
+  /** Null: the transaction has taken the place of an outcome. */
+  private Outcome.Builder commit(flotilla.v1.Job leased, List<ProduceRequest> writes) {
     CommitRequest request =
         CommitRequest.newBuilder().addAllWrites(writes).setQueue(queue).addReceipts(leased.getReceipt()).build();
-    if (!brokers.call(TransactionServiceGrpc.getCommitMethod(), request, Attempts.within(brokers.timeout))
-        .getCommitted()) {
-      Brokers.LOG.log(Level.WARNING, "queue {0}: job {1} is stale, and its transaction was not committed",
-          queue, Job.nameOf(leased));
+    try {
+      if (!brokers.call(TransactionServiceGrpc.getCommitMethod(), request, Attempts.within(brokers.timeout))
+          .getCommitted()) {
+        Brokers.LOG.log(Level.WARNING, "queue {0}: job {1} is stale, and its transaction was not committed",
+            queue, Job.nameOf(leased));
+      }
+      return null;
+    } catch (FlotillaException failure) {
+      if (!isMisconfigured(failure)) {
+        throw failure;
+      }
+      leases.fail(failure);
+      return Outcome.newBuilder().setKind(OutcomeKind.OUTCOME_KIND_RELEASE);
+    }
+  }
+
+  /** Whether a commit has failed because of its topic or the worker's credentials, so the next job would fail too. */
+  private static boolean isMisconfigured(FlotillaException failure) {
+    String field = failure.metadata().get("field");
+    return MISCONFIGURED_REASONS.contains(failure.reason()) || "topic".equals(field) || "topic.name".equals(field);
+  }
+
+  private void logFailure(flotilla.v1.Job leased, Throwable failure) {
+    String event = "queue " + queue + ": attempt " + leased.getAttempt() + " of job " + Job.nameOf(leased) + " failed";
+    try {
+      failure.printStackTrace(new PrintWriter(Writer.nullWriter())); // a logger may drop a line that it cannot format
+      Brokers.LOG.log(Level.WARNING, event, failure);
+    } catch (Throwable unprintable) {
+      Brokers.LOG.log(Level.WARNING, event + ": " + textOf(failure));
+    }
+  }
+
+  private static String textOf(Throwable failure) {
+    try {
+      return failure.toString();
+    } catch (Throwable unprintable) {
+      return failure.getClass().getName() + " (its message is unprintable)";
     }
   }
 
