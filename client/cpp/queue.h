@@ -44,7 +44,7 @@ struct Job {
   int64_t timestamp_ms = 0;
   int32_t delivery = 0;   // from 1
   int32_t attempt = 0;    // from 1 to the queue's `deliveries_max`; a release does not count
-  bool suspect = false;   // an earlier lease expired, so it may be a poison record; the worker runs it alone
+  bool suspect = false;   // an earlier lease expired, so it may be a poison record; no other job starts while it runs
   bool redriven = false;  // it was a dead letter
 };
 
@@ -136,7 +136,7 @@ Error Work(Client& client, const WorkerOptions& options, const std::function<Job
 
 // As Work, with exactly-once output. If `handler` returns Done, the records that it has sent are committed in the transaction that finishes
 // the job. With any other outcome they are discarded. `handler` may run more than once for a job.
-// A commit that fails is a failed attempt.
+// A commit that fails is a failed attempt, unless its topic is misconfigured: then the worker ends with the error, and uses no attempt.
 Error ProcessJobs(Client& client, const WorkerOptions& options, const std::function<JobOutcome(const Job&, Transaction&)>& handler);
 
 // The header that delays a record's job in every queue. Consumer groups ignore it.
