@@ -2,10 +2,13 @@
 import re
 
 from console_scene import SecuredConsoleScene
+from nodes import wait_until
 from queue_scene import REJECT, Queue
 from scene import main
+from selenium.webdriver.common.keys import Keys
 
 PASSWORD = "correct horse"
+LOADED_PAGE = "return !document.querySelector('.skeleton') && document.querySelector('h1').innerText"
 
 
 class AccessTest(SecuredConsoleScene):
@@ -31,7 +34,7 @@ class AccessTest(SecuredConsoleScene):
         self.log_in("nobody", "a wrong password")
         browser.see("No user has this name and this password")
         self.log_in("nobody")
-        browser.see("Permission denied", "No groups yet")
+        browser.see("Health and nodes need describe", "No groups yet")
         browser.click("Topics")
         browser.see("No topics yet")
         self.assertEqual([name for name in ("Create topic", "Audit log", "Locks", "Groups") if browser.has(name)], ["Groups"])
@@ -55,6 +58,75 @@ class AccessTest(SecuredConsoleScene):
         self.assertFalse(browser.has("Live tail"))
         self.do("user delete reader --yes")
         browser.see("Log in to Flotilla")
+
+    def test_a_user_with_few_grants_meets_no_errors(self):
+        self.do("kv put /app/eu/mode fast")
+        self.add_user("modest", "describe cluster", "read topic:*", "describe topic:payroll --deny", "read path:/app/eu/*")
+        browser = self.open()
+        self.log_in("modest")
+        for page in ("Overview", "Topics", "Groups", "Queues", "Transactions", "Users", "Locks", "Keys"):
+            browser.click(page)
+            wait_until(f"{page} is loaded", lambda: browser.run(LOADED_PAGE) == page)
+            self.assertNotRegex(browser.text(), "Permission denied|The request failed")
+        browser.click("/app/eu/")
+        browser.see("fast")
+        browser.click("Locks")
+        browser.click("/app/eu/")
+        browser.see("No lock is held")
+
+    def test_a_user_who_may_describe_everything_sees_the_health(self):
+        self.add_user("watcher", "describe cluster", "describe topic:*", "read path:*")
+        browser = self.open()
+        self.log_in("watcher")
+        browser.see("The cluster is healthy", "Node 1")
+        browser.click("Locks")
+        browser.see("No lock is held")
+
+    def expire_login(self, user):
+        """A new password ends the user's tokens."""
+        self.do(f"user alter {user} --new-password-file -", typed=PASSWORD)
+        self.browser.see("Your login has expired")
+
+    def test_an_expired_login_keeps_the_open_form_for_its_user_only(self):
+        self.do("topic create drafts")
+        for user in ("writer", "colleague"):
+            self.add_user(user, "read,write topic:drafts")
+        browser = self.open("topics/drafts?live=1")
+        self.log_in("writer")
+        browser.click("Write record")
+        browser.fill("Value", "a long draft")
+        self.expire_login("writer")
+        browser.press(Keys.ESCAPE)
+        browser.press(Keys.ESCAPE)
+        browser.see_no("drafts")
+        self.log_in("writer")
+        browser.click("Write")
+        browser.see_column(4, ["a long draft"])
+
+        browser.click("Write record")
+        browser.fill("Value", "private")
+        self.expire_login("writer")
+        self.log_in("colleague")
+        browser.see("colleague", "a long draft")
+        self.assertNotIn("private", browser.text())
+
+    def test_a_key_that_changed_during_a_login_is_not_overwritten(self):
+        self.do("kv put /shared/mode old")
+        self.add_user("editor", "read,write path:/shared/*")
+        browser = self.open("keys?prefix=/shared/")
+        self.log_in("editor")
+        browser.click("Edit /shared/mode")
+        browser.fill("Value", "mine")
+        self.do("kv put /shared/mode theirs")
+        self.do("user alter editor --new-password-file -", typed=PASSWORD)
+        browser.confirm("/shared/mode", "Save")
+        self.log_in("editor")
+        browser.see("theirs")
+        self.assertEqual(browser.value("Value"), "mine")
+        self.assertEqual(browser.run("return document.querySelectorAll('dialog [role=alert]').length"), 0)
+        browser.click("Save")
+        browser.see("was expected at revision")
+        self.assertEqual(self.do("kv get /shared/mode").strip(), "theirs")
 
     def test_a_worker_sees_its_queue_and_its_dead_letters(self):
         self.do("topic create mails")
@@ -115,6 +187,7 @@ class AccessTest(SecuredConsoleScene):
 
         browser.click("Audit log")
         browser.see("AddGrants")
+        self.assertRegex(browser.rows()[0][0], r":\d\d UTC")
         self.assertEqual([row[3] for row in browser.rows() if row[1] == "admin"][-2:], ["CreateApiKey", "CreateUser"])
 
 

@@ -19,6 +19,17 @@ const usable = (element) => element.checkVisibility() && !element.disabled;
 return [...scope.querySelectorAll(selector)].find((element) => usable(element) && names(element).includes(name));
 """
 ROWS = SCOPE + "return [...scope.querySelectorAll('tbody tr')].map((row) => [...row.cells].map((cell) => cell.innerText.trim()))"
+LEFT_EDGE = SCOPE + """
+const [selector, word] = arguments;
+const walker = document.createTreeWalker(scope.querySelector(selector), NodeFilter.SHOW_TEXT);
+while (walker.nextNode()) {
+  const node = walker.currentNode, start = node.data.indexOf(word), range = new Range();
+  if (start < 0) continue;
+  range.setStart(node, start);
+  range.setEnd(node, start + word.length);
+  return range.getBoundingClientRect().left;
+}
+"""
 CONTROLS = "a, button, input[type=checkbox]"
 RERENDERED = (exceptions.StaleElementReferenceException, exceptions.ElementClickInterceptedException)
 
@@ -76,6 +87,12 @@ class Browser:
     def fill(self, label, text):
         self._use("input, textarea", label, lambda element: element.send_keys(Keys.CONTROL, "a", Keys.NULL, text or Keys.DELETE))
 
+    def append(self, label, text):
+        self._use("input, textarea", label, lambda element: element.send_keys(Keys.CONTROL, Keys.END, Keys.NULL, text))
+
+    def value(self, label):
+        return wait_until(f"{label!r} is shown", lambda: self.run(FIND, "input, textarea", label)).get_property("value")
+
     def choose(self, label, option):
         self._use("select", label, lambda element: Select(element).select_by_visible_text(option))
 
@@ -93,6 +110,14 @@ class Browser:
     def resize(self, width, height):
         metrics = {"width": width, "height": height, "deviceScaleFactor": 1, "mobile": False}
         self.driver.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", metrics)
+
+    def set_time_zone(self, name):
+        """Empty: the machine's."""
+        self.driver.execute_cdp_cmd("Emulation.setTimezoneOverride", {"timezoneId": name})
+
+    def left_to_right(self, selector, *words):
+        """The words of an element in the order in which they are drawn."""
+        return sorted(words, key=lambda word: self.run(LEFT_EDGE, selector, word))
 
     def errors(self):
         """Uncaught exceptions and violations of the Content-Security-Policy since the last call."""

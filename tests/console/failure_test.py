@@ -3,7 +3,11 @@ import signal
 
 from console_scene import ConsoleScene
 from nodes import wait_until
+from queue_scene import DONE, Queue
 from scene import main
+from selenium.webdriver.common.keys import Keys
+
+VALUE = 4  # column
 
 
 class FailureTest(ConsoleScene):
@@ -24,6 +28,60 @@ class FailureTest(ConsoleScene):
         browser.click("Overview")
         self.cluster.heal()
         browser.see("The cluster is healthy")
+
+    def test_a_leaderless_partition_hides_only_its_own_records(self):
+        self.create_topic(3, replication_factor=1)
+        node = self.cluster.leader_of(self.topic, 1)
+        self.assertNotIn(node, [self.cluster.leader_of(self.topic, partition) for partition in (0, 2)])
+        self.produce(*({"value": f"in {partition}", "partition": partition, "timestamp_ms": 1_700_000_000_000 + partition}
+                       for partition in range(3)))
+        self.addCleanup(self.cluster.heal)
+        node.kill()
+        browser = self.open(f"topics/{self.topic}?live=1")
+        browser.see_column(VALUE, ["in 2", "in 0"])
+        browser.see("Could not read partition 1", "Waiting for new records")
+        self.produce({"value": "live", "partition": 2})
+        browser.see_column(VALUE, ["live", "in 2", "in 0"])
+        browser.fill("Search records", "in 1" + Keys.ENTER)
+        browser.see("Search incomplete", "Nothing found in the other partitions")
+        self.cluster.heal()
+        browser.see_no("Leader unavailable")
+        browser.click("Reload")
+        browser.see_column(VALUE, ["in 1"])
+        browser.see("Search complete")
+
+    def test_the_tail_follows_the_other_partitions_and_then_catches_up(self):
+        self.create_topic(3, replication_factor=1)
+        self.produce({"value": "old", "partition": 1})
+        browser = self.open(f"topics/{self.topic}?live=1")
+        browser.see("Waiting for new records")
+        browser.click("Live tail")
+        browser.see_no("Waiting for new records")
+        self.produce({"value": "missed", "partition": 1})
+        self.addCleanup(self.cluster.heal)
+        self.cluster.leader_of(self.topic, 1).kill()
+        browser.see("Reads and writes of partition 1 wait or fail")
+        browser.click("Live tail")
+        self.produce({"value": "during", "partition": 0})
+        browser.see_column(VALUE, ["during", "old"])
+        self.cluster.heal()
+        browser.see_column(VALUE, ["missed", "during", "old"])
+
+    def test_unknown_counts_are_not_shown_as_zero(self):
+        self.create_topic(1, replication_factor=1)
+        self.client.create_topic("replicated", 1, 3)
+        self.produce("done")
+        queue = Queue(self.client, "mailer", self.topic)
+        queue.settle(DONE, queue.take_exactly(1))
+        self.commit("billing", 1)
+        self.addCleanup(self.cluster.heal)
+        self.cluster.leader_of(self.topic).kill()
+        browser = self.open("groups")
+        wait_until("the lag is unknown", lambda: [row[-2:] for row in browser.rows()] == [["–", "–"]])
+        self.open("queues/mailer").see("Some partitions did not respond", "Ready\n–\nOldest job: –")
+        self.open()
+        wait_until("the dead node's replicas are unknown", lambda: ["Dead", "–"] in [row[1:3] for row in browser.rows()])
+        wait_until("the throughput is a lower bound", lambda: self.produce("more", topic="replicated") or "In ≥" in browser.text())
 
     def test_a_lost_quorum_is_shown(self):
         self.create_topic(3)

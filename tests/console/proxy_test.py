@@ -1,9 +1,9 @@
-"""The console behind nginx, under a path."""
+"""The console behind nginx, under a path, and with Basic authentication."""
 import shutil
 import socket
 import unittest
 
-from console_scene import ConsoleScene
+from console_scene import ConsoleScene, SecuredConsoleScene
 from nodes import spawn, wait_until
 from ports import free_ports
 from scene import main
@@ -21,20 +21,22 @@ http {
     proxy_set_header Host $http_host;
     server {
         listen 127.0.0.1:%d;
-        location /tools/flotilla { proxy_pass %s; }
+        location /tools/flotilla { proxy_pass %s; %s }
     }
 }
 """
+PASSWORD = "correct-horse"
+BASIC_AUTH = "auth_basic tools; auth_basic_user_file users;"
 
 
-@unittest.skipUnless(NGINX, "nginx is not installed")
-class ProxyTest(ConsoleScene):
-    def start_nginx(self, upstream):
+class BehindNginx:
+    def start_nginx(self, upstream, directives=""):
         """Returns the console's address, without the last slash."""
         [port] = free_ports(1)
         folder = self.cluster.directory / f"nginx{port}"
         folder.mkdir()
-        (folder / "nginx.conf").write_text(CONFIG % (port, upstream))
+        (folder / "nginx.conf").write_text(CONFIG % (port, upstream, directives))
+        (folder / "users").write_text("".join(f"{user}:{{PLAIN}}{PASSWORD}\n" for user in ("alice", "bob")))
         nginx = spawn([NGINX, "-p", folder, "-c", "nginx.conf", "-e", "stderr"])
         self.addCleanup(nginx.wait)
         self.addCleanup(nginx.terminate)
@@ -46,6 +48,16 @@ class ProxyTest(ConsoleScene):
         wait_until("nginx listens", listens)
         return f"http://127.0.0.1:{port}/tools/flotilla"
 
+    def open_with_basic_auth(self, user, directives=""):
+        """The browser remembers the credentials of the first address, as it does those of its prompt."""
+        address = self.start_nginx(self.address(), BASIC_AUTH + directives)
+        self.browser.open(address.replace("//", f"//{user}:{PASSWORD}@") + "/icon.svg")
+        self.browser.open(address + "/")
+        return self.browser
+
+
+@unittest.skipUnless(NGINX, "nginx is not installed")
+class ProxyTest(BehindNginx, ConsoleScene):
     def check_console(self, address):
         self.create_topic()
         for number, slash in enumerate(("", "/")):
@@ -60,6 +72,20 @@ class ProxyTest(ConsoleScene):
     def test_the_gateway_removes_the_path(self):
         gateway = self.extra_gateway({"http": {"base_path": "/tools/flotilla"}})
         self.check_console(self.start_nginx(self.address(gateway).rstrip("/")))
+
+    def test_the_advice_for_basic_auth_works(self):
+        advice = 'proxy_set_header Authorization "";'
+        self.open_with_basic_auth("alice").see(advice)
+        self.open_with_basic_auth("alice", "proxy_set_header Host $http_host;" + advice).see("The cluster is healthy")
+
+
+@unittest.skipUnless(NGINX, "nginx is not installed")
+class SecuredProxyTest(BehindNginx, SecuredConsoleScene):
+    def test_basic_auth_works_only_with_a_user_of_the_cluster(self):
+        self.do("user create alice --new-password-file -", typed=PASSWORD)
+        self.open_with_basic_auth("alice").see("alice", "Overview")
+        self.open_with_basic_auth("bob").see("The proxy's login conflicts with Flotilla's", "auth_basic")
+        self.assertFalse(self.browser.has("Log in"))
 
 
 if __name__ == "__main__":

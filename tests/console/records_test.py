@@ -1,5 +1,6 @@
 """The records page: unusual records, positions, search, key lookup and the live tail."""
 import base64
+import json
 import urllib.parse
 
 from console_scene import ConsoleScene
@@ -76,8 +77,84 @@ class RecordsTest(ConsoleScene):
         browser.see_column(VALUE, ["empty", "tombstone", "binary 00 ff fe 41 42"])
         browser.click("0")
         browser.see("000000  00 ff fe 41 42")
+        browser.see_column(1, ["binary\n80"])
         self.write_again()
         self.assertEqual({name: self.stored()[-1][name] for name in record}, record)
+
+    def test_json_strings_are_shown_decoded(self):
+        value = json.dumps({"Straße": "Müller 😀", "kept": '"\\u00fc\n\ud800'}).replace('\\"', "\\u0022")
+        self.create_topic()
+        self.produce({"key": json.dumps("Zoë"), "value": value}, r"[INFO] C:\u00fc", json.dumps(["ü" * 100]))
+        browser = self.open_records()
+        kept = r'"kept": "\u0022\\u00fc\n\ud800"'
+        browser.see_column(VALUE, ['["' + "ü" * 42 + r"\u", r"[INFO] C:\u00fc", '{"Straße": "Müller 😀", ' + kept + "}"])
+        browser.see('"Zoë"')
+        browser.click("0")
+        browser.see('"Straße": "Müller 😀",\n' + kept)
+        self.write_again()
+        self.assertEqual(self.stored()[-1]["value"], value)
+
+    def test_an_edit_keeps_line_endings(self):
+        headers = [{"key": "two\nlines", "value": "first\nsecond"}, {"key": "crlf", "value": "a\r\nb"}]
+        self.create_topic()
+        self.produce({"key": "k\r", "value": "a\r\nb\rc\nC:\\r\x00", "headers": headers})
+        browser = self.open_records(record="0:0")
+        browser.click("Write again")
+        self.assertEqual(browser.value("Value"), "a\\r\nb\\rc\nC:\\\\r\\x00")
+        browser.see("Control characters are escaped")
+        for label, text in (("Key", "1"), ("Value", "2\\r\n"), ("Header name", "3"), ("Header value", "4\\r")):
+            browser.append(label, text)
+        browser.click("Write")
+        browser.see("Written to partition 0")
+        edited = self.stored()[-1]
+        self.assertEqual((edited["key"], edited["value"]), ("k\r1", "a\r\nb\rc\nC:\\r\x002\r\n"))
+        self.assertEqual(edited["headers"], [{"key": "two\nlines3", "value": "first\nsecond4\\r"}, headers[1]])
+
+    def test_control_characters_are_shown_as_escape_sequences(self):
+        self.create_topic()
+        self.produce({"key": "\x00\x00\x00\x07", "value": "\x1b[31mred\x7f\x85"}, "\ufeffa\rb")
+        browser = self.open_records()
+        browser.see_column(KEY, ["null", r"\x00\x00\x00\x07"])
+        browser.see_column(VALUE, [r"\ufeffa\rb", r"\x1b[31mred\x7f\u0085"])
+        browser.click("0")
+        browser.see("000000  00 00 00 07")
+
+    def test_a_long_header_is_shown_whole(self):
+        error = "Traceback:\n" + "  in a function with a long name\n" * 20 + "x" * 300 + " ValueError: the cause"
+        self.create_topic()
+        self.produce({"value": "job", "headers": [{"key": "flotilla-error", "value": error}, {"key": "n" * 200, "value": "v"}]})
+        browser = self.open_records(record="0:0")
+        browser.see_column(1, [error, "v"])
+        clipped = "return [...document.querySelectorAll('dialog :is(td, pre, .table-scroll)')].some((e) => e.scrollWidth > e.clientWidth)"
+        self.assertFalse(browser.run(clipped))
+
+    def test_right_to_left_text_does_not_reorder_its_neighbours(self):
+        self.create_topic()
+        self.produce({"key": "a\u202eone two", "value": '{"שלום עולם":1234,"مرحبا":5678}'})
+        browser = self.open_records()
+        browser.see_column(KEY, [r"a\u202eone two"])
+        drawn = ["one", "two", "עולם", "שלום", "1234", "مرحبا", "5678"]
+        self.assertEqual(browser.left_to_right("tbody", *sorted(drawn)), drawn)
+        browser.click("0")
+        browser.see("flotilla consume")
+        self.assertEqual(browser.left_to_right(".json", "1234", "שלום"), ["שלום", "1234"])
+        self.flotilla("kv", "put", "/bidi/\u202etxt.exe", "v")
+        self.open("keys?prefix=/bidi").see_column(0, [r"/bidi/\u202etxt.exe"])
+
+    def test_times_name_their_zone(self):
+        self.create_topic()
+        self.produce({"value": "winter", "timestamp_ms": 1_700_000_000_000}, {"value": "summer", "timestamp_ms": 1_720_000_000_000})
+        self.commit(self.topic, 0)
+        self.addCleanup(self.browser.set_time_zone, "")
+        self.browser.set_time_zone("America/St_Johns")
+        browser = self.open_records(**{"order": "oldest", "from": "2023-11-14T22:00:00"})
+        browser.see_column(0, ["2023-11-14 18:43:20.000 UTC-03:30", "2024-07-03 07:16:40.000 UTC-02:30"])
+        self.assertEqual(browser.value("Time"), "2023-11-14T18:30")
+        self.assertIn("UTC-03:30", browser.run("return document.querySelector('.toolbar').innerText"))
+        browser.set_time_zone("Asia/Tokyo")
+        self.open(f"groups/{self.topic}").click("Reset offsets")
+        browser.choose("Reset to", "A time")
+        browser.see("UTC+09:00")
 
     def test_fifty_records_of_one_mebibyte_are_cut_and_can_be_downloaded(self):
         value = "0123456789abcdef" * 65536

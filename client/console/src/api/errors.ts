@@ -18,15 +18,23 @@ export class ApiError extends Error {
     this.hint = body.hint?.includes("/openapi.json") ? "" : (body.hint ?? ""); // that hint is for programmers
   }
 
-  /** The same request may succeed later. */
+  /** The same request may succeed later, or after a new login. */
   get transient(): boolean {
-    return ["unavailable", "deadline_exceeded", "resource_exhausted"].includes(this.code);
+    return ["unavailable", "deadline_exceeded", "resource_exhausted", "unauthenticated"].includes(this.code);
   }
 }
 
 export function unreachable(message: string): ApiError {
   const hint = "Check that the gateway is running and that this browser can reach it.";
   return new ApiError({ code: "unavailable", reason: "GATEWAY_UNREACHABLE", message, hint });
+}
+
+export function refusedByProxy(): ApiError {
+  const message = "The proxy's login conflicts with Flotilla's";
+  const hint =
+    "Both need the Authorization header. Turn off the proxy's Basic authentication (auth_basic in nginx), or let " +
+    "it pass on the name and password of a Flotilla user.";
+  return new ApiError({ code: "failed_precondition", reason: "PROXY_AUTHENTICATION", message, hint });
 }
 
 export function toApiError(thrown: unknown): ApiError {

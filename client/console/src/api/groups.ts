@@ -30,6 +30,7 @@ export interface GroupPartition {
   member: string;
   commitTimeMs: Int64;
   lagRecords?: Int64;
+  lagError?: object;
   lagMs?: Int64;
   standstillMs?: Int64;
   lostDeliveries: number;

@@ -1,5 +1,5 @@
 // The only module that calls fetch. Paths are relative, so the console works under any path of a proxy.
-import { ApiError, ErrorBody, unreachable } from "./errors";
+import { ApiError, ErrorBody, refusedByProxy, unreachable } from "./errors";
 import { getToken } from "./token";
 
 export interface HttpOptions {
@@ -45,9 +45,20 @@ export function textOf(response: Response): Promise<string> {
   });
 }
 
+/** The browser adds a proxy's Basic credentials unseen. Only a request without them reveals the proxy. */
+export function isBehindBasicAuth(signal: AbortSignal): Promise<boolean> {
+  return fetch("api/session", { credentials: "omit", redirect: "manual", signal }).then(asksForBasicAuth, () => false);
+}
+
+/** The gateway never does. */
+function asksForBasicAuth({ status, headers }: Response): boolean {
+  return status === 401 && /^basic\b/i.test(headers.get("WWW-Authenticate") ?? "");
+}
+
 /** A proxy in front of the gateway may answer with a page of its own. */
 async function errorOf(response: Response): Promise<ApiError> {
   const body = (await response.json().catch(() => null)) as ErrorBody | null;
   if (body?.code && body.message) return new ApiError(body);
+  if (asksForBasicAuth(response)) return refusedByProxy();
   return unreachable(`The server responded with HTTP status ${response.status}.`);
 }

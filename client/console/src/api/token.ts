@@ -2,6 +2,8 @@
 
 type Message = { type: "request" } | { type: "token"; token: string | null };
 
+export const LOGOUT_EVENT = "flotilla:logout";
+
 const NAME = `flotilla.token:${location.pathname}`; // one proxy may serve several clusters
 
 const channel = new BroadcastChannel(NAME);
@@ -13,8 +15,13 @@ export function getToken(): string | null {
 
 /** Logs all tabs in, or out with null. */
 export function setToken(token: string | null): void {
-  store(token);
+  accept(token);
   post({ type: "token", token });
+}
+
+/** Drops an invalid token in this tab. That is no logout, so the tabs keep their open forms. */
+export function discardToken(): void {
+  store(null);
 }
 
 export function subscribeToToken(listener: () => void): () => void {
@@ -25,6 +32,11 @@ export function subscribeToToken(listener: () => void): () => void {
 /** Subscribers are notified if a tab answers. */
 export function requestTokenFromOtherTabs(): void {
   post({ type: "request" });
+}
+
+function accept(token: string | null): void {
+  store(token);
+  if (token === null) dispatchEvent(new Event(LOGOUT_EVENT));
 }
 
 function store(token: string | null): void {
@@ -39,6 +51,6 @@ function post(message: Message): void {
 }
 
 channel.onmessage = ({ data }: MessageEvent<Message>) => {
-  if (data.type === "token") store(data.token);
+  if (data.type === "token") accept(data.token);
   else if (getToken() !== null) post({ type: "token", token: getToken() });
 };

@@ -73,6 +73,10 @@ export function isWritable(topic: Topic): boolean {
   return topic.mode === "TOPIC_MODE_UNSPECIFIED" || topic.mode === "TOPIC_MODE_WRITABLE";
 }
 
+export function unavailablePartitions(partitions: PartitionDetails[]): number[] {
+  return partitions.filter(({ leaderAnswered }) => !leaderAnswered).map(({ partition }) => partition.partition);
+}
+
 export async function listTopicsWithStats(signal: AbortSignal): Promise<TopicWithStats[]> {
   type Response = { topics: Topic[]; stats?: TopicStats[]; nextPageToken: string };
   const pages = await readPages<Response>("AdminService/ListTopics", { withStats: true }, signal);

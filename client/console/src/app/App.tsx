@@ -1,34 +1,53 @@
-import { useEffect, useMemo, useSyncExternalStore } from "react";
+import { useEffect, useMemo, useState, useSyncExternalStore } from "react";
 import { ApiError } from "../api/errors";
 import { UNAUTHENTICATED_EVENT } from "../api/http";
-import { getSession, logOut, Session } from "../api/session";
-import { getToken, subscribeToToken } from "../api/token";
+import { getSession, Session } from "../api/session";
+import { discardToken, getToken, LOGOUT_EVENT, subscribeToToken } from "../api/token";
 import { Failure } from "../components/States";
 import { refreshQueries, useQuery } from "../hooks/useQuery";
 import { SessionContext } from "../hooks/useSession";
 import { TrafficMeter } from "../lib/traffic";
 import { LoginPage } from "../pages/login/LoginPage";
+import { LoginDialog } from "./LoginDialog";
 import { Shell } from "./Shell";
 
 export function App({ linkError }: { linkError?: ApiError }) {
   const token = useSyncExternalStore(subscribeToToken, getToken);
   const { data: session, error } = useQuery(token, (signal) => getSession(token, signal));
+  const authenticated = session?.authenticated === true;
+  // Its page stays mounted after the login has expired, so that an open form survives.
+  const [lastSession, setLastSession] = useState<Session>();
+  if (authenticated && session !== lastSession) setLastSession(session);
 
   useEffect(() => {
-    addEventListener(UNAUTHENTICATED_EVENT, checkSession);
-    return () => removeEventListener(UNAUTHENTICATED_EVENT, checkSession);
+    const closePage = () => setLastSession(undefined);
+    addEventListener(LOGOUT_EVENT, closePage);
+    return () => removeEventListener(LOGOUT_EVENT, closePage);
   }, []);
 
   useEffect(() => {
-    if (token !== null && session?.authenticated === false) logOut();
-  }, [token, session]);
+    if (!authenticated) return;
+    addEventListener(UNAUTHENTICATED_EVENT, checkSession);
+    return () => removeEventListener(UNAUTHENTICATED_EVENT, checkSession);
+  }, [authenticated]);
 
-  if (session?.authenticated) return <LoggedIn session={session} />;
-  if (session) return <LoginPage method={session.login} linkError={linkError} />;
-  return (
+  useEffect(() => {
+    if (session?.authenticated === false) discardToken();
+  }, [session]);
+
+  const login = session ? (
+    <LoginPage method={session.login} linkError={linkError} expiredUser={lastSession?.user} />
+  ) : (
     <main className="centered">
       {error ? <Failure error={error} /> : <span className="spinner" role="status" aria-label="Loading" />}
     </main>
+  );
+  if (!lastSession) return login;
+  return (
+    <>
+      <LoggedIn key={lastSession.user} session={lastSession} />
+      {!authenticated && <LoginDialog>{login}</LoginDialog>}
+    </>
   );
 }
 

@@ -6,6 +6,7 @@ import { Dialog } from "../components/Dialog";
 import { Input, matchesFilter } from "../components/Form";
 import { Icon, IconName } from "../components/Icon";
 import { ErrorNotice } from "../components/States";
+import { UserText } from "../components/UserText";
 import { useQuery } from "../hooks/useQuery";
 import { groupHref, href, navigate, queueHref, topicHref } from "../lib/route";
 import { Section } from "./sections";
@@ -94,7 +95,9 @@ export function JumpDialog({ sections, onClose }: { sections: Section[]; onClose
             onClick={() => go(target)}
           >
             <Icon name={target.icon} />
-            <span>{target.label}</span>
+            <span>
+              <UserText text={target.label} />
+            </span>
             <small>{target.kind}</small>
           </li>
         ))}

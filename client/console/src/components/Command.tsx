@@ -1,4 +1,6 @@
+import { truncate } from "../lib/text";
 import { CopyButton } from "./Button";
+import { UserText } from "./UserText";
 
 const SHOWN_CHARACTERS_MAX = 180;
 
@@ -6,7 +8,9 @@ const SHOWN_CHARACTERS_MAX = 180;
 export function Command({ text }: { text: string }) {
   return (
     <div className="command">
-      <code>{text.length > SHOWN_CHARACTERS_MAX ? `${text.slice(0, SHOWN_CHARACTERS_MAX)}…` : text}</code>
+      <code>
+        <UserText text={truncate(text, SHOWN_CHARACTERS_MAX)} />
+      </code>
       <CopyButton text={text} label="Copy command" />
     </div>
   );
@@ -14,5 +18,16 @@ export function Command({ text }: { text: string }) {
 
 /** A message of the nodes, which put commands between backticks. */
 export function Message({ text }: { text: string }) {
-  return <>{text.split("`").map((part, index) => (index % 2 === 1 ? <code key={index}>{part}</code> : part))}</>;
+  return (
+    <>
+      {text.split("`").map((part, index) => {
+        const Tag = index % 2 === 1 ? "code" : "span";
+        return (
+          <Tag key={index}>
+            <UserText text={part} />
+          </Tag>
+        );
+      })}
+    </>
+  );
 }

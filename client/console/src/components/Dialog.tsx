@@ -1,6 +1,7 @@
 import { ReactNode, useLayoutEffect, useRef } from "react";
 import { createPortal } from "react-dom";
 import { IconButton } from "./Button";
+import { UserText } from "./UserText";
 
 interface DialogProps {
   title: string;
@@ -36,7 +37,9 @@ export function Dialog({ title, variant = "form", actions, onClose, children }: 
     >
       <div className="dialog-content">
         <header>
-          <h2>{title}</h2>
+          <h2>
+            <UserText text={title} />
+          </h2>
           {actions}
           <IconButton icon="close" label="Close" onClick={onClose} />
         </header>

@@ -1,7 +1,9 @@
 import { useState } from "react";
 import { formatCount, plural } from "../lib/format";
-import { Json, JsonMember } from "../lib/json";
+import { decodeStrings, Json, JsonMember } from "../lib/json";
+import { truncate } from "../lib/text";
 import { Icon } from "./Icon";
+import { UserText } from "./UserText";
 
 // These bound what is laid out at once, whatever the size of the value.
 const MEMBERS_PER_STEP = 100;
@@ -29,13 +31,19 @@ function Member({ member: { name, value }, depth, lineBudget, last }: MemberProp
   const [open, setOpen] = useState(depth === 0 || (depth < UNFOLDED_DEPTH_MAX && members.length <= lineBudget));
   const [shown, setShown] = useState(MEMBERS_PER_STEP);
   const comma = last ? "" : ",";
-  const label = name !== undefined && <span className="json-name">{cut(name)}: </span>;
+  const label = name !== undefined && (
+    <span className="json-name">
+      <Token source={name} />:{" "}
+    </span>
+  );
 
   if ("text" in value) {
     return (
       <div>
         {label}
-        <span className={`json-${value.kind}`}>{cut(value.text)}</span>
+        <span className={`json-${value.kind}`}>
+          <Token source={value.text} />
+        </span>
         {comma}
       </div>
     );
@@ -85,7 +93,13 @@ function Member({ member: { name, value }, depth, lineBudget, last }: MemberProp
   );
 }
 
-function cut(token: string): string {
-  if (token.length <= TOKEN_CHARACTERS_MAX) return token;
-  return `${token.slice(0, TOKEN_CHARACTERS_MAX)}… (${plural(token.length - TOKEN_CHARACTERS_MAX, "more character")})`;
+function Token({ source }: { source: string }) {
+  const text = decodeStrings(source);
+  const excess = text.length - TOKEN_CHARACTERS_MAX;
+  return (
+    <>
+      <UserText text={truncate(text, TOKEN_CHARACTERS_MAX)} />
+      {excess > 0 && ` (${plural(excess, "more character")})`}
+    </>
+  );
 }

@@ -1,5 +1,6 @@
 import { ReactNode, useEffect } from "react";
 import { Icon } from "./Icon";
+import { UserText } from "./UserText";
 
 export interface Link {
   label: string;
@@ -30,7 +31,9 @@ export function Page({ title, parent, subtitle, actions, children }: PageProps) 
                 <Icon name="right" />
               </>
             )}
-            <h1>{title}</h1>
+            <h1>
+              <UserText text={title} />
+            </h1>
           </div>
           <div className="page-subtitle">{subtitle}</div>
         </div>

@@ -3,6 +3,7 @@ import { formatBytes } from "../lib/format";
 import { bytesOf, fromBase64, isValid, Payload, sourceOf, toBase64 } from "../lib/payload";
 import { Button } from "./Button";
 import { Segmented } from "./Form";
+import { TextArea } from "./TextArea";
 
 type Encoding = "text" | "base64" | "null";
 
@@ -44,14 +45,13 @@ export function PayloadField({ label, payload, onChange, rows, nullLabel }: Payl
           <Button onClick={() => onChange("")}>Clear</Button>
         </div>
       ) : (
-        <textarea
+        <TextArea
           id={id}
           rows={rows}
-          spellCheck={false}
           value={source}
           placeholder={payload === null ? "null" : undefined}
           aria-invalid={!isValid(payload)}
-          onChange={({ target }) => onChange(encoding === "base64" ? { base64: target.value.trim() } : target.value)}
+          onChange={(text) => onChange(encoding === "base64" ? { base64: text.trim() } : text)}
         />
       )}
       {!isValid(payload) && <small className="invalid">This is not valid base64.</small>}

@@ -1,12 +1,14 @@
 import { useMemo, useState } from "react";
 import { download } from "../lib/browser";
 import { formatBytes } from "../lib/format";
-import { tryParseDocument } from "../lib/json";
-import { bytesOf, hexDump, hexOf, Payload, sourceOf } from "../lib/payload";
+import { decodeStrings, tryParseDocument } from "../lib/json";
+import { bytesOf, hexDump, hexOf, looksLikeText, Payload, sourceOf } from "../lib/payload";
+import { truncate } from "../lib/text";
 import { Badge } from "./Badge";
 import { Button, CopyButton, IconButton } from "./Button";
 import { Segmented } from "./Form";
 import { JsonTree } from "./JsonTree";
+import { UserText } from "./UserText";
 
 type View = "JSON" | "Text" | "Hex";
 
@@ -19,9 +21,10 @@ export function PayloadPreview({ payload, nullText = "null" }: { payload: Payloa
   if (payload === null) return <span className="absent">{nullText}</span>;
   if (payload === "") return <span className="absent">empty</span>;
   if (typeof payload === "string") {
+    const line = decodeStrings(truncate(payload, PREVIEW_CHARACTERS)).replace(/\r\n/g, "\n");
     return (
       <span className="mono">
-        {payload.length > PREVIEW_CHARACTERS ? `${payload.slice(0, PREVIEW_CHARACTERS)}…` : payload}
+        <UserText text={line} />
       </span>
     );
   }
@@ -50,7 +53,7 @@ export function PayloadView({ title, payload, fileName, nullText }: PayloadViewP
   const json = useMemo(() => (typeof payload === "string" ? tryParseDocument(payload) : null), [payload]);
   const isText = typeof payload === "string";
   const views: View[] = json ? ["JSON", "Text", "Hex"] : ["Text", "Hex"];
-  const [view, setView] = useState<View>(json ? "JSON" : isText ? "Text" : "Hex");
+  const [view, setView] = useState<View>(json ? "JSON" : looksLikeText(payload) ? "Text" : "Hex");
 
   return (
     <section className="payload" aria-label={title}>
@@ -77,20 +80,38 @@ export function PayloadView({ title, payload, fileName, nullText }: PayloadViewP
       <div className="payload-body">
         {bytes.length === 0 && <PayloadPreview payload={payload} nullText={nullText} />}
         {bytes.length > 0 &&
-          (json && view === "JSON" ? <JsonTree json={json} /> : <Bytes bytes={bytes} hex={view === "Hex"} />)}
+          (json && view === "JSON" ? (
+            <JsonTree json={json} />
+          ) : (
+            <Bytes bytes={bytes} toHex={view === "Hex" ? hexDump : undefined} />
+          ))}
       </div>
     </section>
   );
 }
 
-function Bytes({ bytes, hex }: { bytes: Uint8Array; hex: boolean }) {
+/** All of a header's name or value, wrapped. */
+export function PayloadText({ payload }: { payload: Payload }) {
+  if (payload === null || payload === "") return <PayloadPreview payload={payload} />;
+  if (typeof payload === "string") return <Bytes bytes={bytesOf(payload)} />;
+  return (
+    <>
+      <Badge>binary</Badge>
+      <Bytes bytes={bytesOf(payload)} toHex={hexOf} />
+    </>
+  );
+}
+
+/** As text, unless `toHex` is given. */
+function Bytes({ bytes, toHex }: { bytes: Uint8Array; toHex?: (bytes: Uint8Array) => string }) {
   const [shown, setShown] = useState(BYTES_PER_STEP);
   const start = bytes.subarray(0, shown);
   const isCut = bytes.length > shown;
+  const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
   return (
     <>
-      <pre className={hex ? "hex" : undefined} tabIndex={0}>
-        {hex ? hexDump(start) : new TextDecoder().decode(start, { stream: isCut })}
+      <pre className={toHex && "hex"} tabIndex={0}>
+        {toHex ? toHex(start) : <UserText text={decoder.decode(start, { stream: isCut })} />}
       </pre>
       {isCut && (
         <footer>

@@ -6,6 +6,7 @@ import { capitalize } from "../lib/format";
 import { Tone } from "./Badge";
 import { Button } from "./Button";
 import { Icon, IconName } from "./Icon";
+import { UserText } from "./UserText";
 
 const NOTICE_ICONS: Record<Tone, IconName> = {
   neutral: "info",
@@ -41,7 +42,9 @@ export function Failure({ error, onRetry = refreshQueries }: { error: ApiError; 
   if (error.code === "permission_denied" && error.reason === "PERMISSION_DENIED") {
     return (
       <Empty icon="lock" title="Permission denied">
-        <p>{capitalize(error.message)}</p>
+        <p>
+          <UserText text={capitalize(error.message)} />
+        </p>
       </Empty>
     );
   }
@@ -50,7 +53,9 @@ export function Failure({ error, onRetry = refreshQueries }: { error: ApiError; 
   return (
     <div role="alert" className="failure">
       <Empty icon="error" title={error.code === "not_found" ? "Not found" : "The request failed"}>
-        <p>{capitalize(error.message)}</p>
+        <p>
+          <UserText text={capitalize(error.message)} />
+        </p>
         {hint && <p>{hint}</p>}
         {error.code !== "invalid_argument" && (
           <Button icon="refresh" onClick={onRetry}>
@@ -67,7 +72,11 @@ export function Notice({ tone, title, children }: { tone: Tone; title?: string; 
     <div className={`notice tone-${tone}`} role={tone === "bad" ? "alert" : undefined}>
       <Icon name={NOTICE_ICONS[tone]} />
       <div>
-        {title && <strong>{title}</strong>}
+        {title && (
+          <strong>
+            <UserText text={title} />
+          </strong>
+        )}
         {children}
       </div>
     </div>

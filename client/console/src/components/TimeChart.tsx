@@ -11,7 +11,7 @@ import {
 import { useEffect, useRef } from "react";
 import { useTheme } from "../hooks/useTheme";
 import { Axis } from "../lib/axes";
-import { formatClock } from "../lib/format";
+import { formatClock, formatLowerBound, formatZone } from "../lib/format";
 import { Card } from "./Layout";
 
 Chart.register(Filler, LinearScale, LineController, LineElement, PointElement, Tooltip);
@@ -19,6 +19,7 @@ Chart.register(Filler, LinearScale, LineController, LineElement, PointElement, T
 export interface Series {
   label: string;
   points: { x: number; y: number }[]; // x is a time in milliseconds; a y of NaN is a gap
+  incomplete?: boolean; // the latest value is a lower bound
 }
 
 interface TimeChartProps {
@@ -45,11 +46,11 @@ export function TimeChart({ title, series, axis }: TimeChartProps) {
     if (chart.current) draw(chart.current, series, axis);
   }, [series, axis, theme]);
 
-  const legend = series.map(({ label, points }, index) => {
+  const legend = series.map(({ label, points, incomplete = false }, index) => {
     const latest = points[points.length - 1]?.y;
     return (
       <span key={label} className={`legend series-${index}`}>
-        {label} <strong>{axis.format(Number.isNaN(latest) ? undefined : latest)}</strong>
+        {label} <strong>{formatLowerBound(Number.isNaN(latest) ? undefined : latest, incomplete, axis.format)}</strong>
       </span>
     );
   });
@@ -112,7 +113,7 @@ function configuration({ format }: Axis): ChartConfiguration<"line"> {
             maxTicksLimit: 5,
             maxRotation: 0,
             includeBounds: false,
-            callback: (time) => formatClock(Number(time)),
+            callback: (time) => [formatClock(Number(time)), formatZone(Number(time))],
           },
         },
         y: {
@@ -126,7 +127,7 @@ function configuration({ format }: Axis): ChartConfiguration<"line"> {
         tooltip: {
           displayColors: false,
           callbacks: {
-            title: ([item]) => (item ? formatClock(item.parsed.x) : ""),
+            title: ([item]) => (item ? `${formatClock(item.parsed.x)} ${formatZone(item.parsed.x)}` : ""),
             label: ({ dataset, parsed }) => `${dataset.label ?? ""}: ${format(parsed.y)}`,
           },
         },

@@ -1,5 +1,6 @@
 import { useEffect, useState } from "react";
 import { Icon } from "./Icon";
+import { UserText } from "./UserText";
 
 const TOAST_EVENT = "flotilla:toast";
 const SHOWN_MS = 3000;
@@ -30,7 +31,9 @@ export function Toasts() {
       {message && (
         <div className="toast">
           <Icon name="ok" />
-          {message}
+          <span>
+            <UserText text={message} />
+          </span>
         </div>
       )}
     </div>

@@ -1,5 +1,6 @@
-import { useState } from "react";
+import { useEffect, useState } from "react";
 import { ApiError, toApiError } from "../api/errors";
+import { subscribeToToken } from "../api/token";
 
 export interface ActionState {
   run: (action: () => Promise<void>) => void;
@@ -11,6 +12,9 @@ export interface ActionState {
 export function useAction(): ActionState {
   const [busy, setBusy] = useState(false);
   const [error, setError] = useState<ApiError>();
+
+  // A new login makes the error of an expired one obsolete.
+  useEffect(() => subscribeToToken(() => setError((old) => (old?.code === "unauthenticated" ? undefined : old))), []);
 
   function run(action: () => Promise<void>) {
     setBusy(true);

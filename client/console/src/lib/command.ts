@@ -13,13 +13,13 @@ export function flotilla(command: string, operands: string[], ...options: Word[]
 export function shellQuote(word: string): string {
   if (/^[\w@%+:,./-][\w@%+=:,./-]*$/.test(word)) return word;
   if (!hasControlCharacter(word)) return `'${word.replace(/'/g, `'\\''`)}'`;
-  const escaped = word.replace(/[\\']/g, "\\$&").replace(/\p{Cc}/gu, encodeAsHexEscapes);
+  const escaped = word.replace(/[\\']/g, "\\$&").replace(/[\p{Cc}\p{Bidi_Control}]/gu, encodeAsHexEscapes);
   return `$'${escaped}'`;
 }
 
-/** A terminal interprets these when they are pasted. A newline is safe inside quotes. */
+/** A terminal interprets these when they are pasted, or reorders the command. A newline is safe inside quotes. */
 export function hasControlCharacter(text: string): boolean {
-  return /(?!\n)\p{Cc}/u.test(text);
+  return /(?!\n)[\p{Cc}\p{Bidi_Control}]/u.test(text);
 }
 
 function encodeAsHexEscapes(character: string): string {

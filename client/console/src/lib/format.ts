@@ -29,6 +29,12 @@ export function formatCount(count: Quantity): string {
   return WHOLE.format(typeof count === "string" ? BigInt(count) : count);
 }
 
+/** For a total that may lack some partitions: "≥ 12". Then 0 says nothing, so it is unknown. */
+export function formatLowerBound(total: Quantity, incomplete: boolean, format = formatCount): string {
+  if (!incomplete) return format(total);
+  return Number(total) > 0 ? `≥ ${format(total)}` : UNKNOWN;
+}
+
 /** Rounded: 1.2M. */
 export function formatCompact(count: Quantity): string {
   return count === undefined ? UNKNOWN : COMPACT.format(Number(count));
@@ -36,6 +42,11 @@ export function formatCompact(count: Quantity): string {
 
 export function plural(count: number, noun: string): string {
   return `${formatCount(count)} ${noun}${count === 1 ? "" : "s"}`;
+}
+
+/** "partition 1", or "partitions 1, 4, 7". */
+export function formatPartitions(partitions: number[]): string {
+  return `partition${partitions.length === 1 ? "" : "s"} ${partitions.join(", ")}`;
 }
 
 export function formatBytes(bytes: Quantity): string {
@@ -66,15 +77,28 @@ export function formatAgo(timeMs: Int64): string {
   return unit ? `${Math.floor(age / unit[1])} ${unit[0]} ago` : "just now";
 }
 
-/** In the browser's time zone: 2026-01-31 12:00:00.000. A producer may send a timestamp that is no date. */
+/** In the browser's time zone: 2026-01-31 12:00:00.000 UTC+01:00. A producer may send a timestamp that is no date. */
 export function formatTime(timeMs: number | Int64): string {
-  const date = new Date(Number(timeMs));
-  const local = new Date(date.getTime() - date.getTimezoneOffset() * 60_000);
-  return Number.isNaN(local.getTime()) ? String(timeMs) : local.toISOString().replace("T", " ").slice(0, -1);
+  const local = toLocalIsoTime(Number(timeMs));
+  return local ? `${local.replace("T", " ")} ${formatZone(Number(timeMs))}` : String(timeMs);
 }
 
+/** 12:00:00. Show the zone beside it. */
 export function formatClock(timeMs: number): string {
-  return formatTime(timeMs).slice(11, 19);
+  return toLocalIsoTime(timeMs).slice(11, 19);
+}
+
+/** The browser's offset from UTC at a time, which daylight saving time changes. NaN stands for now. */
+export function formatZone(timeMs: number): string {
+  const minutes = -new Date(Number.isNaN(timeMs) ? Date.now() : timeMs).getTimezoneOffset();
+  if (minutes === 0) return "UTC";
+  return `UTC${minutes > 0 ? "+" : "-"}${new Date(Math.abs(minutes) * 60_000).toISOString().slice(11, 16)}`;
+}
+
+/** 2026-01-31T12:00:00.000. Empty: the time is no date. */
+export function toLocalIsoTime(timeMs: number): string {
+  const local = new Date(timeMs - new Date(timeMs).getTimezoneOffset() * 60_000);
+  return Number.isNaN(local.getTime()) ? "" : local.toISOString().slice(0, -1);
 }
 
 /** "GROUP_STATE_PREPARING_REBALANCE" with the prefix "GROUP_STATE_" is "Preparing rebalance". */

@@ -8,6 +8,8 @@ export interface JsonMember {
 export type Json =
   { kind: "object" | "array"; members: JsonMember[] } | { kind: "string" | "number" | "literal"; text: string };
 
+const DOCUMENT_START = /^\s*(?:\[\s*)*(?:\{\s*)?"|^\s*\[\s*(?:[-\d[{]|true|false|null)/;
+const STRING_ESCAPE = /\\u[dD][89abAB][\da-fA-F]{2}\\u[dD][c-fC-F][\da-fA-F]{2}|\\u[\da-fA-F]{4}|\\./g;
 const SEPARATORS = /[\s,:]*/y;
 const SCALAR = /[^\s,\]}]+/y;
 
@@ -17,13 +19,26 @@ export function parseJson(text: string): Json {
   return new Parser(text).value();
 }
 
-/** Null: the text is no JSON object or array, or is nested too deeply. */
+/** Null: the text is no JSON object, array or string, or is nested too deeply. */
 export function tryParseDocument(text: string): Json | null {
   try {
-    return /^\s*[[{]/.test(text) ? parseJson(text) : null;
+    return /^\s*[[{"]/.test(text) ? parseJson(text) : null;
   } catch {
     return null;
   }
+}
+
+/**
+ * Turns "M\u00fcller" into "Müller" in a JSON text, which may be cut off. Quotes, backslashes and control characters
+ * stay escaped, so the result means the same. Other text is returned as it is.
+ */
+export function decodeStrings(text: string): string {
+  if (!DOCUMENT_START.test(text)) return text;
+  return text.replace(STRING_ESCAPE, (sequence) => {
+    if (!/^\\(?:u.|\/)/.test(sequence)) return sequence;
+    const decoded = JSON.parse(`"${sequence}"`) as string;
+    return /["\\\p{Cc}\p{Cs}]/u.test(decoded) ? sequence : decoded;
+  });
 }
 
 /** As JSON.parse would return it, but with numbers as strings. */

@@ -26,6 +26,11 @@ export function isValid(payload: Payload): boolean {
   return payload.base64.length % 4 === 0 && /^[A-Za-z0-9+/]*={0,2}$/.test(payload.base64);
 }
 
+/** Binary formats are often valid UTF-8. Of the control characters, text has only white space and ESC. */
+export function looksLikeText(payload: Payload): boolean {
+  return typeof payload === "string" && !/(?!\s)\p{Cc}/u.test(payload.split("\x1b").join(""));
+}
+
 /** Compares the bytes, whatever their encoding. */
 export function isSame(a: Payload, b: Payload): boolean {
   if (a === null || b === null) return a === b;

@@ -11,6 +11,7 @@ export interface Rates {
 export interface TrafficPoint {
   timeMs: number;
   rates?: Rates; // absent: a gap
+  incomplete: boolean; // `rates` lacks the topics that have an unavailable partition
 }
 
 export interface TopicWithRates extends TopicWithStats {
@@ -39,7 +40,8 @@ export class TrafficMeter {
     this.previous = new Map(sample.map(({ topic, stats }) => [topic.topicId, stats]));
     this.previousTimeMs = timeMs;
     const recent = this.history.filter((point) => point.timeMs > timeMs - HISTORY_MS);
-    this.history = [...recent, { timeMs, rates: totalRates(topics) }];
+    const incomplete = sample.some(({ stats }) => stats?.partitionsUnknown !== 0);
+    this.history = [...recent, { timeMs, rates: totalRates(topics), incomplete }];
     return { topics, history: this.history };
   }
 }

@@ -5,8 +5,9 @@ import { Card, Page } from "../../components/Layout";
 import { Paged } from "../../components/Paged";
 import { Empty } from "../../components/States";
 import { Column, Table } from "../../components/Table";
+import { UserText } from "../../components/UserText";
 import { refreshQueries } from "../../hooks/useQuery";
-import { formatClock, formatEnum, formatTime } from "../../lib/format";
+import { formatClock, formatEnum, formatTime, formatZone } from "../../lib/format";
 
 const COLUMNS: Column<AuditEvent & { index: number }>[] = [
   {
@@ -14,11 +15,18 @@ const COLUMNS: Column<AuditEvent & { index: number }>[] = [
     cell: ({ timeMs }) => (
       <span className="muted">
         <span className="secondary">{formatTime(timeMs).slice(0, 11)}</span>
-        {formatClock(Number(timeMs))}
+        {formatClock(Number(timeMs))} {formatZone(Number(timeMs))}
       </span>
     ),
   },
-  { title: "User", cell: ({ user }) => <strong className="clipped">{user}</strong> },
+  {
+    title: "User",
+    cell: ({ user }) => (
+      <strong className="clipped">
+        <UserText text={user} />
+      </strong>
+    ),
+  },
   { title: "Address", secondary: true, cell: ({ address }) => <span className="muted">{address}</span> },
   { title: "Call", cell: ({ call }) => call.slice(call.indexOf("/") + 1) },
   { title: "Outcome", cell: (event) => <Outcome event={event} /> },
@@ -28,7 +36,9 @@ const COLUMNS: Column<AuditEvent & { index: number }>[] = [
     cell: ({ detail }) => (
       <details className="mono">
         <summary>
-          <span>{detail}</span>
+          <span>
+            <UserText text={detail} />
+          </span>
         </summary>
       </details>
     ),

@@ -7,8 +7,14 @@ import { Notice } from "../../components/States";
 import { flotilla, hasControlCharacter, shellQuote } from "../../lib/command";
 import { fromBase64, isValid, Payload, sourceOf, toBase64 } from "../../lib/payload";
 
+interface Props {
+  initialEntry: KeyValue; // its revision stays the condition, also if the list is refreshed
+  onClose: () => void;
+}
+
 /** An entry with revision 0 is a new key. */
-export function PutKeyDialog({ entry, onClose }: { entry: KeyValue; onClose: () => void }) {
+export function PutKeyDialog({ initialEntry, onClose }: Props) {
+  const [entry] = useState(initialEntry);
   const isNew = entry.revision === "0";
   const [key, setKey] = useState(entry.key);
   const [value, setValue] = useState(fromBase64(entry.value));
@@ -46,7 +52,8 @@ function printCommand(value: Payload): string {
   return `printf %s ${shellQuote(typeof value === "string" ? toBase64(value) : sourceOf(value))} | base64 -d`;
 }
 
-export function DeleteKeyDialog({ entry, onClose }: { entry: KeyValue; onClose: () => void }) {
+export function DeleteKeyDialog({ initialEntry, onClose }: Props) {
+  const [entry] = useState(initialEntry);
   async function remove() {
     await deleteKey(entry);
     return `Deleted ${entry.key}`;

@@ -8,6 +8,7 @@ import { Paged } from "../../components/Paged";
 import { PayloadPreview, PayloadView } from "../../components/PayloadView";
 import { Empty, Loaded } from "../../components/States";
 import { Column, Table } from "../../components/Table";
+import { UserText } from "../../components/UserText";
 import { usePolling } from "../../hooks/useQuery";
 import { useParameter } from "../../hooks/useRoute";
 import { useAccess } from "../../hooks/useSession";
@@ -16,6 +17,7 @@ import { fromBase64 } from "../../lib/payload";
 import { href, navigate, withParameters } from "../../lib/route";
 import { DeleteKeyDialog, PutKeyDialog } from "./KeyDialogs";
 import { PrefixForm } from "./PrefixForm";
+import { ReadablePrefixes } from "./ReadablePrefixes";
 
 const prefixHref = (prefix: string) => href(["keys"], { prefix });
 const keyHref = ({ key }: KeyValue) => withParameters({ key });
@@ -26,7 +28,7 @@ const ROOT_COLUMNS: Column<string>[] = [
     kind: "name",
     cell: (root) => (
       <a className="mono" href={prefixHref(root)}>
-        {root}
+        <UserText text={root} />
       </a>
     ),
   },
@@ -38,7 +40,7 @@ const KEY_COLUMNS: Column<KeyValue>[] = [
     cell: (entry) => (
       <>
         <a className="clipped mono" href={keyHref(entry)} title={entry.key}>
-          {entry.key}
+          <UserText text={entry.key} />
         </a>
         {entry.owner && <Badge title={`Owned by ${entry.owner}`}>Ephemeral</Badge>}
       </>
@@ -56,11 +58,12 @@ const KEY_COLUMNS: Column<KeyValue>[] = [
 
 export function KeysPage() {
   const [prefix] = useParameter("prefix");
-  const create = useAccess().allowsChange("WRITE", "PATH", ANY) && (
+  const access = useAccess();
+  const create = access.allowsChange("WRITE", "PATH", ANY) && (
     <DialogButton label="Create key" icon="plus" variant="primary">
       {(close) => (
         <PutKeyDialog
-          entry={{ key: prefix.replace(/\/?$/, "/"), value: "", revision: "0", owner: "" }}
+          initialEntry={{ key: prefix.replace(/\/?$/, "/"), value: "", revision: "0", owner: "" }}
           onClose={close}
         />
       )}
@@ -79,8 +82,10 @@ export function KeysPage() {
           <Paged<KeyValue> key={prefix} load={(token, signal) => listKeys(prefix, token, signal)}>
             {(entries) => <Keys entries={entries} />}
           </Paged>
-        ) : (
+        ) : access.allowsAll("READ", "PATH", "/") ? (
           <Roots />
+        ) : (
+          <ReadablePrefixes />
         )}
       </Card>
     </Page>
@@ -130,10 +135,10 @@ function KeyActions({ entry }: { entry: KeyValue }) {
   return (
     <>
       <DialogButton label={`Edit ${entry.key}`} icon="edit" variant="icon">
-        {(close) => <PutKeyDialog entry={entry} onClose={close} />}
+        {(close) => <PutKeyDialog initialEntry={entry} onClose={close} />}
       </DialogButton>
       <DialogButton label={`Delete ${entry.key}`} icon="trash" variant="icon">
-        {(close) => <DeleteKeyDialog entry={entry} onClose={close} />}
+        {(close) => <DeleteKeyDialog initialEntry={entry} onClose={close} />}
       </DialogButton>
     </>
   );

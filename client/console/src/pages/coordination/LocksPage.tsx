@@ -8,19 +8,25 @@ import { Checkbox } from "../../components/Form";
 import { Card, Page } from "../../components/Layout";
 import { Empty, Loaded } from "../../components/States";
 import { Column, Table } from "../../components/Table";
+import { UserText } from "../../components/UserText";
 import { usePolling } from "../../hooks/useQuery";
 import { useParameter } from "../../hooks/useRoute";
 import { useAccess } from "../../hooks/useSession";
 import { flotilla } from "../../lib/command";
 import { formatCount, formatDuration, formatEnum, plural, UNKNOWN } from "../../lib/format";
 import { PrefixForm } from "./PrefixForm";
+import { ReadablePrefixes } from "./ReadablePrefixes";
 
 const COLUMNS: Column<Lock>[] = [
   {
     title: "Name",
     kind: "name",
     sortBy: (lock) => lock.name,
-    cell: (lock) => <span className="mono">{lock.name}</span>,
+    cell: (lock) => (
+      <span className="mono">
+        <UserText text={lock.name} />
+      </span>
+    ),
   },
   { title: "Holder", cell: (lock) => <Holder lock={lock} /> },
   {
@@ -52,6 +58,16 @@ const COLUMNS: Column<Lock>[] = [
 
 export function LocksPage() {
   const [prefix, setPrefix] = useParameter("prefix");
+  const readsAll = useAccess().allowsAll("READ", "PATH");
+  return (
+    <Page title="Locks" subtitle="Locks, semaphores and elections that have holders or waiters.">
+      <PrefixForm key={prefix} prefix={prefix} onChange={setPrefix} />
+      <Card>{prefix || readsAll ? <Locks prefix={prefix} /> : <ReadablePrefixes />}</Card>
+    </Page>
+  );
+}
+
+function Locks({ prefix }: { prefix: string }) {
   const locks = usePolling(prefix, (signal) => listLocks(prefix, signal));
   const empty = (
     <Empty icon="lock" title="No lock is held">
@@ -59,14 +75,9 @@ export function LocksPage() {
     </Empty>
   );
   return (
-    <Page title="Locks" subtitle="Locks, semaphores and elections that have holders or waiters.">
-      <PrefixForm key={prefix} prefix={prefix} onChange={setPrefix} />
-      <Card>
-        <Loaded query={locks}>
-          {(rows) => <Table rows={rows} columns={COLUMNS} rowKey={(lock) => lock.name} empty={empty} />}
-        </Loaded>
-      </Card>
-    </Page>
+    <Loaded query={locks}>
+      {(rows) => <Table rows={rows} columns={COLUMNS} rowKey={(lock) => lock.name} empty={empty} />}
+    </Loaded>
   );
 }
 
@@ -80,7 +91,9 @@ function Holder({
 }) {
   return (
     <>
-      <span className="clipped">{holder?.owner ?? UNKNOWN}</span>
+      <span className="clipped">
+        <UserText text={holder?.owner ?? UNKNOWN} />
+      </span>
       {holderCount > 1 && <Badge>+{holderCount - 1}</Badge>}
       {holder?.revoked && <Badge tone="warning">Revoked</Badge>}
     </>

@@ -2,7 +2,8 @@ import { ReactNode } from "react";
 import { GroupState, GroupSummary } from "../../api/groups";
 import { Badge, Status } from "../../components/Badge";
 import { Column, Table } from "../../components/Table";
-import { formatCount, formatDuration, formatEnum, toNumber, UNKNOWN } from "../../lib/format";
+import { UserText } from "../../components/UserText";
+import { formatCount, formatDuration, formatEnum, formatLowerBound, toNumber, UNKNOWN } from "../../lib/format";
 import { groupHref } from "../../lib/route";
 import { STUCK_AFTER_MS } from "./StuckPartitions";
 
@@ -12,7 +13,9 @@ export const NAME_COLUMN: Column<GroupSummary> = {
   sortBy: ({ group }) => group,
   cell: ({ group, members, lag }) => (
     <>
-      <a href={groupHref(group)}>{group}</a>
+      <a href={groupHref(group)}>
+        <UserText text={group} />
+      </a>
       {members > 0 && Number(lag?.standstillMs) >= STUCK_AFTER_MS && <Badge tone="warning">Stuck</Badge>}
     </>
   ),
@@ -23,13 +26,13 @@ export const LAG_COLUMNS: Column<GroupSummary>[] = [
     title: "Lag",
     kind: "number",
     sortBy: ({ lag }) => toNumber(lag?.lagRecords),
-    cell: ({ lag }) => (lag?.partitionsUnknown ? `≥ ${formatCount(lag.lagRecords)}` : formatCount(lag?.lagRecords)),
+    cell: ({ lag }) => formatLowerBound(lag?.lagRecords, lag?.partitionsUnknown !== 0),
   },
   {
     title: "Time lag",
     kind: "number",
     sortBy: ({ lag }) => toNumber(lag?.lagMs),
-    cell: ({ lag }) => formatDuration(lag?.lagMs),
+    cell: ({ lag }) => formatLowerBound(lag?.lagMs, lag?.partitionsUnknown !== 0, formatDuration),
   },
 ];
 

@@ -2,6 +2,7 @@ import { GroupMember } from "../../api/groups";
 import { Badge } from "../../components/Badge";
 import { Empty } from "../../components/States";
 import { Column, Table } from "../../components/Table";
+import { UserText } from "../../components/UserText";
 import { formatCount, UNKNOWN } from "../../lib/format";
 
 const COLUMNS: Column<GroupMember>[] = [
@@ -10,15 +11,25 @@ const COLUMNS: Column<GroupMember>[] = [
     kind: "name",
     cell: ({ member, instance }) => (
       <>
-        <span className="mono">{member}</span>
-        {instance && <Badge>Static: {instance}</Badge>}
+        <span className="mono">
+          <UserText text={member} />
+        </span>
+        {instance && (
+          <Badge>
+            Static: <UserText text={instance} />
+          </Badge>
+        )}
       </>
     ),
   },
   {
     title: "Client ID",
     secondary: true,
-    cell: ({ clientId }) => <span className="clipped">{clientId || UNKNOWN}</span>,
+    cell: ({ clientId }) => (
+      <span className="clipped">
+        <UserText text={clientId || UNKNOWN} />
+      </span>
+    ),
   },
   { title: "Address", secondary: true, cell: ({ address }) => address },
   {

@@ -1,6 +1,7 @@
 import { Group, GroupPartition } from "../../api/groups";
 import { Empty } from "../../components/States";
 import { Column, Table } from "../../components/Table";
+import { UserText } from "../../components/UserText";
 import { formatAgo, formatCount, formatDuration, toNumber, UNKNOWN } from "../../lib/format";
 import { topicHref } from "../../lib/route";
 import { SkipButton } from "./SkipRecordDialog";
@@ -24,7 +25,11 @@ const COLUMNS: Column<GroupPartition>[] = [
     title: "Member",
     secondary: true,
     sortBy: (row) => row.member,
-    cell: (row) => <span className="clipped muted">{row.member || UNKNOWN}</span>,
+    cell: (row) => (
+      <span className="clipped muted">
+        <UserText text={row.member || UNKNOWN} />
+      </span>
+    ),
   },
   { title: "Last commit", kind: "number", secondary: true, cell: (row) => formatAgo(row.commitTimeMs) },
   { title: "Committed offset", kind: "number", cell: (row) => row.offset ?? UNKNOWN },

@@ -6,7 +6,7 @@ import { Card } from "../../components/Layout";
 import { ErrorNotice, Loading } from "../../components/States";
 import { Column, Table } from "../../components/Table";
 import { usePreview } from "../../hooks/usePreview";
-import { formatCount, plural, UNKNOWN } from "../../lib/format";
+import { formatCount, formatZone, plural, UNKNOWN } from "../../lib/format";
 import { partitionName } from "./names";
 import { commandOf, requestOf, ResetForm } from "./resetForm";
 
@@ -62,6 +62,7 @@ export function ResetOffsetsDialog({ group, onClose }: { group: Group; onClose: 
             type="datetime-local"
             step={1}
             max="9999-12-31T23:59"
+            help={formatZone(Date.parse(form.time))}
             value={form.time}
             onChange={(time) => update({ time })}
           />

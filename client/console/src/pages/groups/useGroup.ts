@@ -29,7 +29,12 @@ export function useGroup(name: string): Query<GroupWithHistory> {
 }
 
 function lagOf({ partitions }: Group): Lag {
-  if (partitions.some(({ offset, lagRecords }) => offset !== undefined && lagRecords === undefined)) return {};
+  if (
+    partitions.some(
+      ({ offset, lagRecords, lagError }) => lagError || (offset !== undefined && lagRecords === undefined),
+    )
+  )
+    return {};
   return {
     records: sum(partitions.map(({ lagRecords }) => lagRecords)),
     milliseconds: partitions.reduce((max, { lagMs }) => Math.max(max, Number(lagMs ?? 0)), 0),

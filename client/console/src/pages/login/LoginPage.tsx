@@ -1,5 +1,6 @@
 import { FormEvent, useState } from "react";
-import { ApiError } from "../../api/errors";
+import { ApiError, refusedByProxy } from "../../api/errors";
+import { isBehindBasicAuth } from "../../api/http";
 import { logInWithApiKey, logInWithPassword, Session } from "../../api/session";
 import { Button } from "../../components/Button";
 import { Command } from "../../components/Command";
@@ -7,6 +8,7 @@ import { Segmented, TextField } from "../../components/Form";
 import { Logo } from "../../components/Icon";
 import { ErrorNotice, Notice } from "../../components/States";
 import { useAction } from "../../hooks/useAction";
+import { useQuery } from "../../hooks/useQuery";
 import { capitalize } from "../../lib/format";
 
 const CREDENTIALS = [
@@ -14,34 +16,66 @@ const CREDENTIALS = [
   ["key", "API key"],
 ] as const;
 
-export function LoginPage({ method, linkError }: { method: Session["login"]; linkError?: ApiError }) {
+interface Props {
+  method: Session["login"];
+  linkError?: ApiError;
+  expiredUser?: string; // whose page is still open
+}
+
+export function LoginPage(props: Props) {
+  const behindBasicAuth = useQuery("basic", isBehindBasicAuth).data;
   return (
     <main className="centered">
       <div className="login">
         <Logo />
         <h1>Log in to Flotilla</h1>
-        {method === "password" && <LoginForm />}
-        {method === "link" && (
-          <>
-            <ErrorNotice error={linkError} />
-            <p>Open the link that this command prints. A link works once; press Enter in its terminal for a new one.</p>
-            <Command text="flotilla console" />
-          </>
-        )}
-        {method === "none" && (
-          <Notice tone="warning" title="Nobody can log in here">
-            The gateway refuses anonymous users, and logins need TLS to the nodes. Set <code>cluster.ca</code> or{" "}
-            <code>http.allow_anonymous</code> in its settings.
-          </Notice>
-        )}
+        {behindBasicAuth === true && <BasicAuthAdvice method={props.method} />}
+        {behindBasicAuth === false && <Login {...props} />}
       </div>
     </main>
   );
 }
 
-function LoginForm() {
+function BasicAuthAdvice({ method }: { method: Session["login"] }) {
+  if (method !== "none") return <ErrorNotice error={refusedByProxy()} />;
+  return (
+    <Notice tone="warning" title="The proxy must not pass on its credentials">
+      Without TLS to the nodes, the gateway refuses all credentials. In nginx, add{" "}
+      <code>proxy_set_header Authorization "";</code> beside <code>auth_basic</code>. The gateway must allow anonymous
+      users (<code>http.allow_anonymous</code>).
+    </Notice>
+  );
+}
+
+function Login({ method, linkError, expiredUser }: Props) {
+  return (
+    <>
+      {expiredUser && (
+        <Notice tone="neutral" title="Your login has expired or was revoked">
+          Log in as {expiredUser} to continue where you were. An open form is kept.
+        </Notice>
+      )}
+      {method === "password" && <LoginForm initialUser={expiredUser} />}
+      {method === "link" && (
+        <>
+          <ErrorNotice error={linkError} />
+          <p>Open the link that this command prints. A link works once; press Enter in its terminal for a new one.</p>
+          <Command text="flotilla console" />
+        </>
+      )}
+      {method === "none" && (
+        <Notice tone="warning" title="Nobody can log in here">
+          The gateway refuses anonymous users, and logins need TLS to the nodes. Set <code>cluster.ca</code> or{" "}
+          <code>http.allow_anonymous</code> in its settings.
+        </Notice>
+      )}
+    </>
+  );
+}
+
+function LoginForm({ initialUser = "" }: { initialUser?: string }) {
   const [credential, setCredential] = useState<"password" | "key">("password");
-  const [user, setUser] = useState("");
+  const [user, setUser] = useState(initialUser);
   const [password, setPassword] = useState("");
   const [key, setKey] = useState("");
   const { run, busy, error } = useAction();
@@ -56,11 +90,19 @@ function LoginForm() {
       <Segmented label="Credential" value={credential} options={CREDENTIALS} onChange={setCredential} />
       {credential === "password" ? (
         <>
-          <TextField label="User" autoComplete="username" autoFocus required value={user} onChange={setUser} />
+          <TextField
+            label="User"
+            autoComplete="username"
+            autoFocus={!initialUser}
+            required
+            value={user}
+            onChange={setUser}
+          />
           <TextField
             label="Password"
             type="password"
             autoComplete="current-password"
+            autoFocus={Boolean(initialUser)}
             required
             value={password}
             onChange={setPassword}

@@ -21,7 +21,11 @@ const COLUMNS: Column<ClusterNode>[] = [
   {
     title: "Leaders",
     kind: "number",
-    cell: (node) => `${formatCount(node.leaderCount)} of ${formatCount(node.replicaCount)}`,
+    // Each node reports its own counts.
+    cell: (node) =>
+      node.state === "NODE_STATE_ALIVE"
+        ? `${formatCount(node.leaderCount)} of ${formatCount(node.replicaCount)}`
+        : UNKNOWN,
   },
   { title: "Disk", cell: (node) => <Disk node={node} /> },
 ];

@@ -1,9 +1,11 @@
+import { useState } from "react";
 import { getHealth, Health, listNodes } from "../../api/cluster";
+import { hasReason } from "../../api/errors";
 import { listGroups } from "../../api/groups";
 import { Card, Page, Stat, Stats } from "../../components/Layout";
 import { Loaded } from "../../components/States";
 import { usePolling } from "../../hooks/useQuery";
-import { useTraffic } from "../../hooks/useSession";
+import { useAccess, useTraffic } from "../../hooks/useSession";
 import { formatBytes, formatCompact, formatCount, plural, sum, UNKNOWN } from "../../lib/format";
 import { href } from "../../lib/route";
 import { HealthSummary } from "./HealthSummary";
@@ -12,8 +14,14 @@ import { NodeTable } from "./NodeTable";
 import { TrafficCharts } from "./TrafficCharts";
 
 export function OverviewPage() {
-  const health = usePolling("health", getHealth);
-  const nodes = usePolling("nodes", listNodes);
+  const access = useAccess();
+  const [seesCluster, setSeesCluster] = useState(
+    access.allows("DESCRIBE", "CLUSTER") && access.allowsAll("DESCRIBE", "TOPIC"),
+  );
+  const health = usePolling(seesCluster, async (signal) => (seesCluster ? getHealth(signal) : null));
+  const nodes = usePolling(seesCluster, async (signal) => (seesCluster ? listNodes(signal) : []));
+  // The session omits a denial whose resource the user may not describe.
+  if (seesCluster && [health, nodes].some(({ error }) => hasReason(error, "PERMISSION_DENIED"))) setSeesCluster(false);
   const groups = usePolling("groups", listGroups);
   const traffic = useTraffic();
 
@@ -22,19 +30,29 @@ export function OverviewPage() {
   const lagKnown = groups.data?.every(({ lag }) => lag?.partitionsUnknown === 0);
 
   return (
-    <Page title="Overview">
-      <Card>
-        {/* An old "healthy" would mislead. */}
-        <Loaded<Health> query={health.error ? { error: health.error } : health}>
-          {(data) => <HealthSummary health={data} />}
-        </Loaded>
-      </Card>
+    <Page
+      title="Overview"
+      subtitle={
+        !seesCluster &&
+        "The topics and groups that you may describe. Health and nodes need describe on the cluster and on all topics."
+      }
+    >
+      {seesCluster && (
+        <Card>
+          {/* An old "healthy" would mislead. */}
+          <Loaded<Health | null> query={health.error ? { error: health.error } : health}>
+            {(data) => data && <HealthSummary health={data} />}
+          </Loaded>
+        </Card>
+      )}
       <Stats>
-        <Stat
-          label="Nodes alive"
-          value={health.data?.controllerNodeId ? `${health.data.nodesAlive} of ${health.data.nodes}` : UNKNOWN}
-          note={health.data && describeController(health.data)}
-        />
+        {seesCluster && (
+          <Stat
+            label="Nodes alive"
+            value={health.data?.controllerNodeId ? `${health.data.nodesAlive} of ${health.data.nodes}` : UNKNOWN}
+            note={health.data && describeController(health.data)}
+          />
+        )}
         <Stat
           label="Topics"
           value={formatCount(topics?.length)}
@@ -53,9 +71,11 @@ export function OverviewPage() {
       </Stats>
       <Loaded query={traffic}>{({ history }) => <TrafficCharts history={history} />}</Loaded>
       <div className="columns">
-        <Card title="Nodes">
-          <Loaded query={nodes}>{(data) => <NodeTable nodes={data} />}</Loaded>
-        </Card>
+        {seesCluster && (
+          <Card title="Nodes">
+            <Loaded query={nodes}>{(data) => <NodeTable nodes={data} />}</Loaded>
+          </Card>
+        )}
         <Card title="Groups with the most lag" aside={<a href={href(["groups"])}>All groups</a>}>
           <Loaded query={groups}>{(data) => <LaggingGroups groups={data} />}</Loaded>
         </Card>

@@ -4,7 +4,11 @@ import { Rates, TrafficPoint } from "../../lib/traffic";
 
 export function TrafficCharts({ history }: { history: TrafficPoint[] }) {
   function series(label: string, rate: keyof Rates): Series {
-    return { label, points: history.map(({ timeMs, rates }) => ({ x: timeMs, y: rates?.[rate] ?? NaN })) };
+    const points = history.map(({ timeMs, rates, incomplete }) => {
+      const y = rates?.[rate] ?? NaN;
+      return { x: timeMs, y: incomplete && y === 0 ? NaN : y };
+    });
+    return { label, points, incomplete: history[history.length - 1]?.incomplete };
   }
 
   return (

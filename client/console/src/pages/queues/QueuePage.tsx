@@ -7,7 +7,7 @@ import { Column, Table } from "../../components/Table";
 import { Series, TimeChart } from "../../components/TimeChart";
 import { useAccess } from "../../hooks/useSession";
 import { COUNT_AXIS, DURATION_AXIS } from "../../lib/axes";
-import { capitalize, formatCount, formatDuration, formatEnum, plural } from "../../lib/format";
+import { capitalize, formatCount, formatDuration, formatEnum, formatLowerBound, plural } from "../../lib/format";
 import { href, topicHref } from "../../lib/route";
 import { countColumns, waitingOf } from "./counts";
 import { DeleteQueueDialog, RedriveDialog, RemoveTopicDialog } from "./QueueDialogs";
@@ -92,8 +92,8 @@ function Details({ queue, history }: QueueWithHistory) {
   );
 }
 
-function Counts({ queue: { counts, settings, waitingTakes } }: { queue: Queue }) {
-  const oldest = `Oldest job: ${formatDuration(counts?.oldestAgeMs)}`;
+function Counts({ queue: { counts, incomplete, settings, waitingTakes } }: { queue: Queue }) {
+  const oldest = `Oldest job: ${formatLowerBound(counts?.oldestAgeMs, incomplete, formatDuration)}`;
   const waiting = `${formatCount(counts?.waitingForTime)} delayed, ${formatCount(counts?.waitingForKey)} for their key`;
   // The topic is created with the first dead letter.
   const deadLetters = Number(counts?.deadTotal) > 0 && (
@@ -101,7 +101,7 @@ function Counts({ queue: { counts, settings, waitingTakes } }: { queue: Queue })
   );
   return (
     <Stats>
-      <Stat label="Ready" value={formatCount(counts?.ready)} note={oldest} />
+      <Stat label="Ready" value={formatLowerBound(counts?.ready, incomplete)} note={oldest} />
       <Stat label="In flight" value={formatCount(counts?.inFlight)} note={plural(waitingTakes, "waiting worker")} />
       <Stat label="Waiting" value={formatCount(counts && waitingOf(counts))} note={waiting} />
       <Stat label="Dead" value={formatCount(counts?.dead)} note={deadLetters} />
@@ -118,7 +118,7 @@ function TopicTable({ queue }: { queue: Queue }) {
       sortBy: ({ topic }) => topic,
       cell: ({ topic }) => <a href={topicHref(topic)}>{topic}</a>,
     },
-    ...countColumns<QueueTopic>(),
+    ...countColumns<QueueTopic>(queue.incomplete),
     {
       title: "Actions",
       kind: "actions",

@@ -5,6 +5,7 @@ import { matchesFilter, SearchInput } from "../../components/Form";
 import { Card, Page } from "../../components/Layout";
 import { Empty, Loaded } from "../../components/States";
 import { Column, Table } from "../../components/Table";
+import { UserText } from "../../components/UserText";
 import { usePolling } from "../../hooks/useQuery";
 import { useParameter } from "../../hooks/useRoute";
 import { plural, UNKNOWN } from "../../lib/format";
@@ -18,7 +19,9 @@ const COLUMNS: Column<QueueSummary>[] = [
     sortBy: ({ queue }) => queue,
     cell: ({ queue, order }) => (
       <>
-        <a href={queueHref(queue)}>{queue}</a>
+        <a href={queueHref(queue)}>
+          <UserText text={queue} />
+        </a>
         {order === "QUEUE_ORDER_KEY" && <Badge>Ordered by key</Badge>}
       </>
     ),

@@ -1,6 +1,6 @@
 import { QueueCounts } from "../../api/queues";
 import { Column } from "../../components/Table";
-import { formatCount, formatDuration, Quantity, sum, toNumber } from "../../lib/format";
+import { formatCount, formatDuration, formatLowerBound, Quantity, sum, toNumber } from "../../lib/format";
 
 interface Counted {
   counts?: QueueCounts;
@@ -11,8 +11,8 @@ export function waitingOf(counts: QueueCounts): number {
   return sum([counts.waitingForTime, counts.waitingForKey]);
 }
 
-/** The columns of a queue, and of one of its topics. */
-export function countColumns<Row extends Counted>(): Column<Row>[] {
+/** The columns of a queue, and of one of its topics. `incomplete` is that of the Queue. */
+export function countColumns<Row extends Counted>(incomplete = false): Column<Row>[] {
   function column(title: string, valueOf: (counts: QueueCounts) => Quantity, format = formatCount): Column<Row> {
     return {
       title,
@@ -23,10 +23,21 @@ export function countColumns<Row extends Counted>(): Column<Row>[] {
   }
 
   return [
-    column("Ready", ({ ready }) => ready),
+    column(
+      "Ready",
+      ({ ready }) => ready,
+      (ready) => formatLowerBound(ready, incomplete),
+    ),
     { ...column("In flight", ({ inFlight }) => inFlight), secondary: true },
     { ...column("Waiting", waitingOf), secondary: true },
     column("Dead", ({ dead }) => dead),
-    { ...column("Oldest", ({ oldestAgeMs }) => oldestAgeMs, formatDuration), secondary: true },
+    {
+      ...column(
+        "Oldest",
+        ({ oldestAgeMs }) => oldestAgeMs,
+        (age) => formatLowerBound(age, incomplete, formatDuration),
+      ),
+      secondary: true,
+    },
   ];
 }

@@ -5,7 +5,7 @@ import { Command } from "../../components/Command";
 import { Dialog } from "../../components/Dialog";
 import { DialogButton } from "../../components/DialogButton";
 import { Stat, Stats } from "../../components/Layout";
-import { PayloadPreview, PayloadView } from "../../components/PayloadView";
+import { PayloadText, PayloadView } from "../../components/PayloadView";
 import { Loaded } from "../../components/States";
 import { Column, Table } from "../../components/Table";
 import { useQuery } from "../../hooks/useQuery";
@@ -17,8 +17,8 @@ import { recordHref } from "../../lib/route";
 import { WriteRecordDialog } from "./WriteRecordDialog";
 
 const HEADER_COLUMNS: Column<{ key: string; value: Payload; index: number }>[] = [
-  { title: "Name", cell: ({ key }) => <PayloadPreview payload={key} /> },
-  { title: "Value", kind: "name", cell: ({ value }) => <PayloadPreview payload={value} /> },
+  { title: "Name", cell: ({ key }) => <PayloadText payload={key} /> },
+  { title: "Value", kind: "name", cell: ({ value }) => <PayloadText payload={value} /> },
   {
     title: "Actions",
     kind: "actions",
@@ -74,7 +74,7 @@ function RecordDetails({ topic, record }: { topic: string; record: TopicRecord }
           <header>
             <h3>Headers</h3>
           </header>
-          <div className="card">
+          <div className="card headers">
             <Table
               rows={headers.map((header, index) => ({ ...header, index }))}
               columns={HEADER_COLUMNS}

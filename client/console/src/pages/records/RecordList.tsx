@@ -3,20 +3,33 @@ import { isCompacted, isWritable, Topic } from "../../api/topics";
 import { Meter, Status } from "../../components/Badge";
 import { Button } from "../../components/Button";
 import { Command } from "../../components/Command";
-import { Empty, ErrorNotice, Failure, Loading } from "../../components/States";
+import { Empty, ErrorNotice, Failure, Loading, Notice } from "../../components/States";
 import { useAccess } from "../../hooks/useSession";
 import { flotilla } from "../../lib/command";
-import { formatCount, plural } from "../../lib/format";
+import { formatCount, formatPartitions, plural } from "../../lib/format";
+import { partitionsOf, withoutUnavailable } from "./partitions";
 import { RecordTable } from "./RecordTable";
 import { Reading, useRecords } from "./useRecords";
 import { Tail, TAIL_RECORDS_MAX, useTail } from "./useTail";
 import { RecordView } from "./view";
 
+interface Props {
+  topic: Topic;
+  initialView: RecordView;
+  live: boolean;
+  unavailable: number[]; // partitions whose leader does not respond
+  onReload: () => void;
+}
+
 /** Change the `key` to show another view. */
-export function RecordList({ topic, initialView, live }: { topic: Topic; initialView: RecordView; live: boolean }) {
+export function RecordList({ topic, initialView, live, unavailable, onReload }: Props) {
   const [view] = useState(initialView);
-  const { reading, stop, resume } = useRecords(topic.topic.name, view);
-  const tail = useTail(topic.topic.name, view, reading.start, live);
+  const { reading, stop, resume } = useRecords(topic, view, unavailable);
+  const followed = withoutUnavailable(reading.selection, topic.partitionCount, unavailable);
+  const tail = useTail(topic.topic.name, view, followed, reading.start, live);
+  const read = new Set(partitionsOf(reading.selection, topic.partitionCount));
+  const skipped = partitionsOf(view.partition, topic.partitionCount).filter((partition) => !read.has(partition));
+  const incomplete = skipped.length > 0;
 
   // Once the tail has dropped records, the older pages would follow a gap.
   const overflowed = tail.received > tail.records.length;
@@ -25,11 +38,23 @@ export function RecordList({ topic, initialView, live }: { topic: Topic; initial
   if (records.length === 0 && reading.error) return <Failure error={reading.error} onRetry={resume} />;
   return (
     <>
+      {incomplete && (
+        <Notice tone="warning" title={`Could not read ${formatPartitions(skipped)}`}>
+          This list has only the records of the other partitions.{" "}
+          <button type="button" className="link" onClick={onReload}>
+            Reload
+          </button>
+        </Notice>
+      )}
       {live && <TailStatus tail={tail} />}
-      {view.search !== "" && !overflowed && <SearchProgress reading={reading} onStop={stop} onResume={resume} />}
+      {view.search !== "" && !overflowed && (
+        <SearchProgress reading={reading} incomplete={incomplete} onStop={stop} onResume={resume} />
+      )}
       {records.length > 0 && <RecordTable records={records} />}
       {records.length === 0 && reading.status === "reading" && <Loading />}
-      {records.length === 0 && reading.status === "end" && <NoRecords topic={topic} view={view} />}
+      {records.length === 0 && reading.status === "end" && (
+        <NoRecords topic={topic} view={view} incomplete={incomplete} />
+      )}
       <ErrorNotice error={reading.error} />
       {records.length > 0 && (
         <footer className="card-footer">
@@ -69,12 +94,19 @@ const SEARCH_TITLES: Record<Reading["status"], string> = {
   failed: "Search failed",
 };
 
-function SearchProgress({ reading, onStop, onResume }: { reading: Reading; onStop: () => void; onResume: () => void }) {
+interface SearchProgressProps {
+  reading: Reading;
+  incomplete: boolean;
+  onStop: () => void;
+  onResume: () => void;
+}
+
+function SearchProgress({ reading, incomplete, onStop, onResume }: SearchProgressProps) {
   const { status, records, scanned, remaining } = reading;
   const total = remaining === undefined ? undefined : scanned + remaining;
   return (
     <div className="card-bar">
-      <strong role="status">{SEARCH_TITLES[status]}</strong>
+      <strong role="status">{status === "end" && incomplete ? "Search incomplete" : SEARCH_TITLES[status]}</strong>
       <span className="muted">
         {formatCount(records.length)} found
         {total !== undefined && ` · ${formatCount(scanned)} of ${plural(total, "record")} scanned`}
@@ -91,9 +123,10 @@ function SearchProgress({ reading, onStop, onResume }: { reading: Reading; onSto
   );
 }
 
-function NoRecords({ topic, view }: { topic: Topic; view: RecordView }) {
+function NoRecords({ topic, view, incomplete }: { topic: Topic; view: RecordView; incomplete: boolean }) {
   const { name } = topic.topic;
   const writable = useAccess().allows("WRITE", "TOPIC", name) && isWritable(topic);
+  if (incomplete) return <Empty icon="search" title="Nothing found in the other partitions" />;
   if (view.search !== "") return <Empty icon="search" title="No record matches" />;
   if (view.from || view.offset || view.partition) {
     return (

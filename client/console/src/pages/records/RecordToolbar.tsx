@@ -2,7 +2,7 @@ import { FormEvent, useEffect, useState } from "react";
 import { Topic } from "../../api/topics";
 import { Button, IconButton } from "../../components/Button";
 import { Input, numberOptions, SearchInput, Select } from "../../components/Form";
-import { formatTime } from "../../lib/format";
+import { formatZone, toLocalIsoTime } from "../../lib/format";
 import { RecordView, SCOPES } from "./view";
 
 type Start = "newest" | "oldest" | "time" | "offset";
@@ -70,14 +70,17 @@ export function RecordToolbar({ topic, view, live, onChange, onToggleLive, onRel
       </span>
       <Select label="Start" value={start} options={STARTS} onChange={changeStart} />
       {start === "time" && (
-        <Input
-          aria-label="Time"
-          type="datetime-local"
-          step="any"
-          max="9999-12-31T23:59"
-          value={time}
-          onChange={setTime}
-        />
+        <span className="row">
+          <Input
+            aria-label="Time"
+            type="datetime-local"
+            step="any"
+            max="9999-12-31T23:59"
+            value={time}
+            onChange={setTime}
+          />
+          <small>{formatZone(Date.parse(time))}</small>
+        </span>
       )}
       {start === "offset" && (
         <Input
@@ -113,6 +116,7 @@ function useDraft(applied: string): [string, (draft: string) => void] {
 
 /** Empty for a relative time such as -10m, which a link may have. */
 function toLocalTime(isoTime: string): string {
-  const timeMs = /^\d{4}-/.test(isoTime) ? Date.parse(isoTime) : NaN;
-  return Number.isNaN(timeMs) ? "" : formatTime(timeMs).replace(" ", "T").replace(".000", "");
+  if (!/^\d{4}-/.test(isoTime)) return "";
+  const lacksZone = /T[\d:.]+$/.test(isoTime); // UTC for the gateway, but local time for Date.parse
+  return toLocalIsoTime(Date.parse(lacksZone ? `${isoTime}Z` : isoTime)).replace(".000", "");
 }

@@ -1,6 +1,7 @@
 import { useEffect, useState } from "react";
-import { isCompacted, Topic } from "../../api/topics";
+import { isCompacted, PartitionDetails, Topic, unavailablePartitions } from "../../api/topics";
 import { Card } from "../../components/Layout";
+import { Query } from "../../hooks/useQuery";
 import { useRoute } from "../../hooks/useRoute";
 import { navigate, replaceRoute, topicHref, withParameters } from "../../lib/route";
 import { KeyLookup } from "./KeyLookup";
@@ -10,7 +11,7 @@ import { RecordToolbar } from "./RecordToolbar";
 import { parametersOf, RecordView, startsAtEnd, viewOf } from "./view";
 import { RECORD_WRITTEN_EVENT } from "./WriteRecordDialog";
 
-export function RecordsTab({ topic }: { topic: Topic }) {
+export function RecordsTab({ topic, partitions }: { topic: Topic; partitions: Query<PartitionDetails[]> }) {
   const { parameters } = useRoute();
   const { name } = topic.topic;
   const view = viewOf(parameters);
@@ -18,6 +19,7 @@ export function RecordsTab({ topic }: { topic: Topic }) {
     isCompacted(topic) && view.scope === "exact" && view.search !== "" && startsAtEnd(view) && !view.partition;
   const live = parameters.live === "1" && startsAtEnd(view);
   const [reloads, setReloads] = useState(0);
+  const reload = () => setReloads(reloads + 1);
 
   useEffect(() => {
     const reloadUnlessLive = () => live || setReloads((count) => count + 1);
@@ -38,13 +40,20 @@ export function RecordsTab({ topic }: { topic: Topic }) {
         live={live}
         onChange={(next) => show(next, live)}
         onToggleLive={() => show({ ...view, order: "newest", from: "", offset: "" }, !live)}
-        onReload={() => setReloads(reloads + 1)}
+        onReload={reload}
       />
       <Card>
         {isLookup && !live ? (
           <KeyLookup key={listKey} topic={name} recordKey={view.search} />
         ) : (
-          <RecordList key={listKey} topic={topic} initialView={view} live={live} />
+          <RecordList
+            key={listKey}
+            topic={topic}
+            initialView={view}
+            live={live}
+            unavailable={unavailablePartitions(partitions.data ?? [])}
+            onReload={reload}
+          />
         )}
       </Card>
       {parameters.record && (

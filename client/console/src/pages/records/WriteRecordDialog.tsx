@@ -3,14 +3,16 @@ import { Header, NewRecord, recordLine, writeRecord } from "../../api/records";
 import { isCompacted, Topic } from "../../api/topics";
 import { ActionDialog } from "../../components/ActionDialog";
 import { Button, IconButton } from "../../components/Button";
-import { Input, numberOptions, SelectField } from "../../components/Form";
+import { numberOptions, SelectField } from "../../components/Form";
 import { PayloadField } from "../../components/PayloadField";
 import { Notice } from "../../components/States";
+import { TextArea } from "../../components/TextArea";
 import { flotilla, shellQuote } from "../../lib/command";
 import { isSame, isValid, sourceOf } from "../../lib/payload";
 
 export const RECORD_WRITTEN_EVENT = "flotilla:record-written";
 
+const HEADER_ROWS_MAX = 5;
 const BLANK: NewRecord = { key: null, value: "", headers: [] };
 
 export function WriteRecordDialog({
@@ -76,19 +78,21 @@ function HeaderFields({ headers, onChange }: { headers: Header[]; onChange: (hea
       {headers.map(({ key, value }, index) => {
         const binary = value !== null && typeof value !== "string";
         return (
-          <div key={index} className="row">
-            <Input
+          <div key={index} className="header-fields">
+            <TextArea
+              rows={1}
               aria-label="Header name"
               placeholder="Name"
               value={key}
               onChange={(text) => replace(index, { key: text, value })}
             />
-            <Input
+            <TextArea
+              rows={Math.min(sourceOf(value).split("\n").length, HEADER_ROWS_MAX)}
               aria-label="Header value"
               aria-invalid={!isValid(value)}
               placeholder={value === null ? "null" : "Value"}
               value={sourceOf(value)}
-              onChange={(text) => replace(index, { key, value: binary ? { base64: text } : text })}
+              onChange={(text) => replace(index, { key, value: binary ? { base64: text.trim() } : text })}
             />
             {binary && <small>base64</small>}
             <IconButton

@@ -1,11 +1,14 @@
 import { useEffect, useState } from "react";
 import { ApiError, toApiError } from "../../api/errors";
 import { readRecords, TopicRecord } from "../../api/records";
+import { Topic } from "../../api/topics";
+import { withoutUnavailable } from "./partitions";
 import { filterOf, RecordView } from "./view";
 
 export interface Reading {
   status: "reading" | "stopped" | "more" | "end" | "failed";
   records: TopicRecord[];
+  selection: string; // the partitions of `next`; one that a page has skipped stays out
   scanned: number;
   remaining?: number;
   start?: string; // the cursor at which the first page began
@@ -15,22 +18,29 @@ export interface Reading {
 
 const RECORDS_PER_STEP = 50;
 
-/** Reads pages until a step's records are found. `topic` and `view` must not change: remount instead. */
+/** Reads pages until a step's records are found, without `unavailable` partitions. For another view, remount. */
 export function useRecords(
-  topic: string,
+  { topic: { name }, partitionCount }: Topic,
   view: RecordView,
+  unavailable: number[],
 ): { reading: Reading; stop: () => void; resume: () => void } {
-  const [reading, setReading] = useState<Reading>({ status: "reading", records: [], scanned: 0 });
+  const [reading, setReading] = useState<Reading>({
+    status: "reading",
+    records: [],
+    selection: view.partition,
+    scanned: 0,
+  });
   const [wanted, setWanted] = useState(RECORDS_PER_STEP);
+  const partition = withoutUnavailable(reading.selection, partitionCount, unavailable);
 
   useEffect(() => {
     if (reading.status !== "reading") return;
     const controller = new AbortController();
-    void readNextPage(topic, view, reading, wanted, controller.signal).then(
+    void readNextPage(name, { ...view, partition }, reading, wanted, controller.signal).then(
       (next) => controller.signal.aborted || setReading(next),
     );
     return () => controller.abort();
-  }, [topic, view, reading, wanted]);
+  }, [name, view, partition, reading, wanted]);
 
   function resume() {
     setWanted(reading.records.length + RECORDS_PER_STEP);
@@ -55,6 +65,7 @@ async function readNextPage(
     return {
       status: page.end ? "end" : records.length >= wanted ? "more" : "reading",
       records,
+      selection: view.partition,
       scanned: before.scanned + page.scanned,
       remaining: page.remaining,
       start: before.start ?? page.start,

@@ -3,6 +3,7 @@ import { ApiError, toApiError } from "../../api/errors";
 import { parseRecord, TopicRecord } from "../../api/records";
 import { tailRecords } from "../../api/tail";
 import { sleep } from "../../lib/browser";
+import { mergeCursors } from "./partitions";
 import { filterOf, RecordView } from "./view";
 
 export interface Tail {
@@ -16,8 +17,17 @@ export const TAIL_RECORDS_MAX = 200;
 const RENDER_INTERVAL_MS = 200;
 const RECONNECT_DELAY_MS = 1000;
 
-/** Follows a topic from the cursor `start` while `live` is true. After a pause it continues without a gap. */
-export function useTail(topic: string, view: RecordView, start: string | undefined, live: boolean): Tail {
+/**
+ * Follows the selected partitions from the cursor `start` while `live` is true. After a pause it continues without
+ * a gap, and so does a partition that returns to the selection.
+ */
+export function useTail(
+  topic: string,
+  view: RecordView,
+  selection: string,
+  start: string | undefined,
+  live: boolean,
+): Tail {
   const [tail, setTail] = useState<Tail>({ records: [], received: 0, connected: false });
   const cursor = useRef<string>();
 
@@ -39,11 +49,12 @@ export function useTail(topic: string, view: RecordView, start: string | undefin
     }
     async function readStream() {
       let connected = false;
-      for await (const step of tailRecords(topic, { ...filterOf(view), cursor: cursor.current ?? start }, signal)) {
+      const parameters = { ...filterOf(view), partition: selection, cursor: cursor.current ?? start };
+      for await (const step of tailRecords(topic, parameters, signal)) {
         if (signal.aborted) return;
         if (!connected) setTail((old) => ({ ...old, connected: true, error: undefined }));
         connected = true;
-        cursor.current = step.cursor;
+        cursor.current = selection ? mergeCursors(parameters.cursor ?? step.cursor, step.cursor) : step.cursor;
         for (const line of step.lines) pending.push(line);
       }
     }
@@ -65,7 +76,7 @@ export function useTail(topic: string, view: RecordView, start: string | undefin
       render();
       setTail((old) => ({ ...old, connected: false, error: undefined }));
     };
-  }, [topic, view, start, live]);
+  }, [topic, view, selection, start, live]);
 
   return tail;
 }

@@ -46,14 +46,14 @@ const COLUMNS: Column<PartitionDetails>[] = [
     title: "Records",
     kind: "number",
     secondary: true,
-    sortBy: recordCount,
+    sortBy: (row) => (row.leaderAnswered ? recordCount(row) : undefined),
     cell: ifAnswered((row) => formatCount(recordCount(row))),
   },
   { title: "Oldest record", kind: "number", secondary: true, cell: (row) => formatAgo(row.oldestAppendTimeMs) },
   {
     title: "Size",
     kind: "number",
-    sortBy: (row) => Number(row.sizeBytes),
+    sortBy: (row) => (row.leaderAnswered ? Number(row.sizeBytes) : undefined),
     cell: ifAnswered((row) => formatBytes(row.sizeBytes)),
   },
 ];

@@ -1,13 +1,22 @@
 import { ComponentType } from "react";
 import { listGroups } from "../../api/groups";
-import { getTopic, isCompacted, isCopy, isWritable, listPartitions, PartitionDetails, Topic } from "../../api/topics";
+import {
+  getTopic,
+  isCompacted,
+  isCopy,
+  isWritable,
+  listPartitions,
+  PartitionDetails,
+  Topic,
+  unavailablePartitions,
+} from "../../api/topics";
 import { DialogButton } from "../../components/DialogButton";
 import { Card, Page, Tabs } from "../../components/Layout";
 import { Empty, Loaded, Notice } from "../../components/States";
 import { Query, usePolling } from "../../hooks/useQuery";
 import { useParameter } from "../../hooks/useRoute";
 import { useAccess } from "../../hooks/useSession";
-import { capitalize, formatBytes, plural, sum } from "../../lib/format";
+import { capitalize, formatBytes, formatPartitions, plural, sum } from "../../lib/format";
 import { href, topicHref } from "../../lib/route";
 import { GroupTable } from "../groups/GroupTable";
 import { RecordsTab } from "../records/RecordsTab";
@@ -67,11 +76,13 @@ function describe(topic: Topic, partitions?: PartitionDetails[]): string {
 }
 
 function UnavailableNotice({ partitions }: { partitions: PartitionDetails[] }) {
-  const count = partitions.filter(({ leaderAnswered }) => !leaderAnswered).length;
+  const unavailable = unavailablePartitions(partitions);
+  const count = unavailable.length;
   if (count === 0) return null;
   return (
     <Notice tone="warning" title={`Leader unavailable for ${count} of ${plural(partitions.length, "partition")}`}>
-      Reads and writes there wait or fail. The <a href={href([])}>overview</a> shows the cluster's health.
+      Reads and writes of {formatPartitions(unavailable)} wait or fail. The <a href={href([])}>overview</a> shows the
+      cluster's health.
     </Notice>
   );
 }

@@ -5,6 +5,7 @@ import { DialogButton } from "../../components/DialogButton";
 import { Card, Page } from "../../components/Layout";
 import { Empty, Loaded } from "../../components/States";
 import { Column, Table } from "../../components/Table";
+import { UserText } from "../../components/UserText";
 import { usePolling } from "../../hooks/useQuery";
 import { useAccess } from "../../hooks/useSession";
 import { flotilla } from "../../lib/command";
@@ -17,7 +18,11 @@ const COLUMNS: Column<Transaction>[] = [
     title: "Transactional ID",
     kind: "name",
     sortBy: (row) => row.transactionalId,
-    cell: (row) => <strong>{row.transactionalId || row.transactionId}</strong>,
+    cell: (row) => (
+      <strong>
+        <UserText text={row.transactionalId || row.transactionId} />
+      </strong>
+    ),
   },
   {
     title: "State",
@@ -88,13 +93,7 @@ function Abort({ transaction }: { transaction: Transaction }) {
   return (
     <DialogButton label="Abort" variant="quiet">
       {(close) => (
-        <ActionDialog
-          title="Abort transaction"
-          command={command}
-          confirmName={name}
-          onSubmit={abort}
-          onClose={close}
-        >
+        <ActionDialog title="Abort transaction" command={command} confirmName={name} onSubmit={abort} onClose={close}>
           <p>Its records and pending offsets are discarded, and its producer cannot commit it.</p>
         </ActionDialog>
       )}
