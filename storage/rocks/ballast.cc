@@ -80,8 +80,8 @@ void Ballast::LendToFlush(uint64_t bytes) {
   const MutexLock lock(mutex_);
   lent_bytes_ = bytes;
   const uint64_t needed = NeededBytes();
-  if (bytes == 0) return GrowFor(needed);
-  ShrinkTo(needed);
+  if (bytes != 0) ShrinkTo(needed);
+  GrowFor(needed);
 }
 
 uint64_t Ballast::NeededBytes() const {
@@ -95,6 +95,9 @@ void Ballast::GrowFor(uint64_t needed) {
   if (lent_bytes_ == 0 && bytes_ < needed + headroom / 2) Allocate(std::min(needed + headroom, engine_.FreeBytes() / 2 + bytes_ / 2));
   // If the ballast cannot grow, do not retry on every batch.
   spare_bytes_ = static_cast<int64_t>(bytes_ > needed ? bytes_ - needed : headroom);
+  // As of the next call.
+  const uint64_t start_bytes = needed + lent_bytes_ + static_cast<uint64_t>(std::max<int64_t>(spare_bytes_, 0));
+  shortfall_bytes_ = start_bytes - std::min(start_bytes, bytes_);
 }
 
 void Ballast::ShrinkTo(uint64_t wanted) {

@@ -40,6 +40,8 @@ class Ballast {
 
   // The disk had too little free space for it at the last Adjust.
   bool missing() const { return missing_; }
+  // The free space that the next start needs besides the ballast, for example while the ballast is lent to a flush.
+  uint64_t shortfall_bytes() const { return shortfall_bytes_; }
 
  private:
   using Time = std::chrono::steady_clock;
@@ -55,6 +57,7 @@ class Ballast {
   std::atomic<uint64_t> last_batch_bytes_{0};
   std::atomic<uint64_t> in_flight_bytes_{0};  // of the last two batches, which may not be in the memtables yet
   std::atomic<bool> missing_{false};
+  std::atomic<uint64_t> shortfall_bytes_{0};
 
   mutable Mutex mutex_;
   FileHandle file_ FLOTILLA_GUARDED_BY(mutex_);

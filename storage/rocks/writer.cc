@@ -8,10 +8,11 @@
 
 namespace flotilla::storage {
 
-Status DiskReserve::Check() const {
-  if (free_bytes() >= reserve_bytes_ / 2) return {};
-  return Status(Reason::kDiskFull, std::to_string(free_bytes()) + " bytes are free, less than half of the reserve of " +
-                                       std::to_string(reserve_bytes_) + "; free space or add a disk")
+Status DiskReserve::Check(uint64_t restart_bytes) const {
+  if (free_bytes() >= std::max(reserve_bytes_ / 2, restart_bytes)) return {};
+  const std::string limit = free_bytes() < reserve_bytes_ / 2 ? "half of the reserve of " + std::to_string(reserve_bytes_)
+                                                              : "the " + std::to_string(restart_bytes) + " that a restart needs";
+  return Status(Reason::kDiskFull, std::to_string(free_bytes()) + " bytes are free, less than " + limit + "; free space or add a disk")
       .With("free_bytes", free_bytes())
       .With("reserve_bytes", reserve_bytes_);
 }
@@ -105,7 +106,7 @@ void Writer::AddTasks(Lane& lane, std::vector<QueuedTask> tasks) {
 Status Writer::AddTask(Lane& lane, const WriteTask& task) {
   if (task.empty()) return {};
   if (task.grows()) {
-    if (Status full = reserve_.Check(); !full.ok()) {
+    if (Status full = reserve_.Check(parts_.ballast.shortfall_bytes()); !full.ok()) {
       numbers_.refused_disk_full.fetch_add(1, std::memory_order_relaxed);
       return full;
     }

@@ -37,8 +37,8 @@ class DiskReserve {
 
   // Before each batch: a microsecond, where the sync takes hundreds.
   void Look() { free_bytes_.store(free_space_.FreeBytes(), std::memory_order_relaxed); }
-  // DISK_FULL below half of the reserve. Whoever proposes entries decides what the other half is used for.
-  Status Check() const;
+  // DISK_FULL below half of the reserve, or below `restart_bytes`. Whoever proposes entries decides what the other half is used for.
+  Status Check(uint64_t restart_bytes) const;
   uint64_t free_bytes() const { return free_bytes_.load(std::memory_order_relaxed); }  // any thread
 
  private:
