@@ -196,7 +196,7 @@ void PrintRestoreReport(Session& session, const copy::RestoreReport& report, boo
 }
 
 std::string RestoredConsumersText(const copy::RestoreReport& report) {
-  const std::string groups = report.groups.empty() ? "" : "the committed offsets of " + JoinText(report.groups, ", ");
+  std::string groups = report.groups.empty() ? "" : "the committed offsets of " + JoinText(report.groups, ", ");
   if (report.queues.empty()) return groups;
   return groups + (groups.empty() ? "" : ", and ") + "the jobs of the queues " + JoinText(report.queues, ", ");
 }

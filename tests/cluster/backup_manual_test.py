@@ -37,7 +37,8 @@ class BackupManualTest(AccessScene):
             return re.sub("/var/(lib|backups)/[a-z-]+|/etc/flotilla", str(self.folder), text).replace("%i", "production")
 
         section = MANUAL.read_text().split("### On a timer")[1].split("###")[0]
-        commands = "\n".join(re.findall(r"^    (.*)$", localize(section), re.M)[:-1]).replace("node1.example.org:9650", self.cluster.addresses())
+        commands = "\n".join(re.findall(r"^    (.*)$", localize(section), re.M)[:-1])
+        commands = commands.replace("node1.example.org:9650", self.cluster.addresses())
         self.shell(re.sub(r"sudo (-u \S+ )?", "", commands).replace("--keep 14", "--keep 1"))
         unit = localize((MANUAL.parents[1] / "systemd/flotilla-backup@.service").read_text())
         variables = pathlib.Path(re.search(r"EnvironmentFile=(.*)", unit)[1]).read_text()

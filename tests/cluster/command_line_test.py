@@ -186,10 +186,10 @@ class OneNodeTest(CommandLineScene):
         live = self.create()
         self.client.write(self.topic, b"alive")
         delete = ("topic", "delete", self.topic)
-        for said in (self.flotilla(*delete, "--now", "--dry-run").stderr, self.flotilla(*delete, "--now", code=2).stderr):
-            self.assertIn(f"the live topic {self.topic} (id {live}", said.splitlines()[0])
+        for refusal in (self.flotilla(*delete, "--now", "--dry-run").stderr, self.flotilla(*delete, "--now", code=2).stderr):
+            self.assertIn(f"the live topic {self.topic} (id {live}", refusal.splitlines()[0])
             for deleted in ids:
-                self.assertIn(f"to purge it: flotilla topic delete --deleted {deleted}\n", said)
+                self.assertIn(f"to purge it: flotilla topic delete --deleted {deleted}\n", refusal)
         self.assertIn("restores it", self.flotilla(*delete, "--dry-run").stderr)
         said = self.flotilla(*delete, "--deleted", "--dry-run").stderr
         self.assertIn(f"would purge the deleted topic {self.topic} (id {newer}", said)

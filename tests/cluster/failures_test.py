@@ -3,7 +3,7 @@ import subprocess
 import time
 import uuid
 
-from calls import TIMEOUT_S, failing, reason_name, text_of
+from calls import TIMEOUT_S, reason_name, text_of
 from flotilla.v1 import cluster_pb2, common_pb2, consume_pb2, metadata_pb2, produce_pb2
 from load import Load
 from looks import unread_bytes

@@ -353,6 +353,7 @@ struct FakeBroker::Impl final : v1::ProduceService::Service,
     response->set_status(options.initialized ? v1::HEALTH_STATUS_OK : v1::HEALTH_STATUS_FAILED);
     response->set_nodes(3);
     response->set_nodes_alive(options.initialized ? 3 : 1);
+    response->set_controller_node_id(options.initialized ? 1 : 0);
     if (!options.initialized) {
       v1::HealthProblem& problem = *response->add_problems();
       problem.set_severity(v1::HEALTH_STATUS_FAILED);
