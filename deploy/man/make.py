@@ -73,7 +73,7 @@ class Help:
         items = None
         # A name that just fits its column has only one space before the description. A longer one has the description below it.
         column = len(re.search(r"^  -h,--help +", text, re.M)[0])
-        text = re.sub(rf"^(  \S.{{{column - 5}}}\S) (\S.*)$(?!\n {{{column}}}\S)", r"\1  \2", text, flags=re.M)
+        text = re.sub(rf"^( {{2,4}}\S.{{{column - 5}}}\S) (\S.*)$(?!\n {{{column},}}\S)", r"\1  \2", text, flags=re.M)
         for line in text.splitlines():
             item = re.match(r" {2,4}(\S.*?)(?: {2,}(\S.*))?$", line)
             if line.startswith("Usage: "):
