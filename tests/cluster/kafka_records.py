@@ -29,9 +29,10 @@ def varint_bytes(data):
     return varint(-1) if data is None else varint(len(data)) + data
 
 
-def record_batch(*values, key=None, timestamp_ms=TIMESTAMP_MS, producer_id=-1, epoch=-1, sequence=-1, transactional=False):
-    """Uncompressed, without headers. All records have the same key and timestamp."""
-    records = (b"\0\0" + varint(delta) + varint_bytes(key) + varint_bytes(value) + b"\0" for delta, value in enumerate(values))
+def record_batch(*values, key=None, timestamp_ms=TIMESTAMP_MS, producer_id=-1, epoch=-1, sequence=-1, transactional=False, headers=()):
+    """Uncompressed. All records have the same key, timestamp and headers."""
+    tail = varint(len(headers)) + b"".join(varint_bytes(name) + varint_bytes(value) for name, value in headers)
+    records = (b"\0\0" + varint(delta) + varint_bytes(key) + varint_bytes(value) + tail for delta, value in enumerate(values))
     checked = int16(0x10 if transactional else 0) + int32(len(values) - 1) + int64(timestamp_ms) * 2
     checked += int64(producer_id) + int16(epoch) + int32(sequence)
     checked += array([varint(len(record)) + record for record in records])

@@ -13,6 +13,8 @@ from engine_scene import ENGINE_TIMEOUT_S, HERE, JVM_OPTIONS, EngineScene, downl
 from flotilla.v1 import admin_pb2
 from gateway_scene import consume, produce
 from kafka_broker import MIRRORMAKER_ONE_REPLICA, KafkaBroker
+from kafka_records import raw_produce, record_batch
+from kafka_wire import KafkaConnection
 from mirror_scene import committed, described
 from nodes import PATIENCE_S, cli, wait_until
 from secured import run_cli, said
@@ -187,7 +189,8 @@ class MirrorFromKafkaTest(EngineScene):
 
     def test_a_header_name_with_a_nul_stops_its_partition(self):
         self.kafka.create_topic("nul")
-        produce(self.kafka_producer(), "nul", "value", headers=[("cut\0off", b"1")])
+        with KafkaConnection(self.kafka.address) as connection:  # confluent_kafka would truncate the name
+            self.assertEqual(raw_produce(connection, "nul", record_batch(b"value", headers=[(b"cut\0off", b"1")])).error, 0)
         done = self.mirror("run", "--topics", "nul", "--until-end", "--timeout", "3s")
         self.assertIn("NUL character", done.stderr)
         self.assertEqual((done.returncode != 0, self.client.values("nul")), (True, []))
