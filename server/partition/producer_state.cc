@@ -7,6 +7,7 @@
 
 #include "server/errors/refusal.h"
 #include "storage/base/coding.h"
+#include "storage/log/log_store.h"
 
 namespace flotilla::partition {
 namespace {
@@ -15,6 +16,9 @@ constexpr uint8_t kVersion = 1;
 constexpr size_t kEncodedStateBytes = 1 + 8 + 4;
 constexpr size_t kEncodedProducerBytes = 8 + 4 + 1 + 8 + 1;
 constexpr size_t kEncodedRunBytes = 8 + 8 + 8;
+static_assert(limits::kProducersMax * (kEncodedProducerBytes + limits::kRunsPerProducerMax * kEncodedRunBytes) <=
+                  storage::kTrimSnapshotChunks * flotilla::limits::kSnapshotChunkBytes / 2,
+              "a partition is trimmed on a full disk, with half of the snapshot left for transactions and compaction");
 
 std::string Who(const ProducerBatch& producer) {
   return "producer " + std::to_string(producer.producer_id) + " of epoch " + std::to_string(producer.epoch);

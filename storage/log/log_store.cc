@@ -9,6 +9,10 @@ namespace {
 // What a part costs beside its payload, in queues and in the store: keys, rows, bookkeeping.
 constexpr size_t kPartOverheadBytes = 64;
 
+bool HasChunkFrom(const WriteTask& task, uint32_t number) {
+  return std::ranges::any_of(task.chunks, [number](const SnapshotChunkWrite& chunk) { return chunk.number >= number; });
+}
+
 }  // namespace
 
 size_t SyncBucket(uint64_t nanos) {
@@ -32,8 +36,11 @@ bool WriteTask::empty() const {
 
 bool WriteTask::grows() const {
   const bool data = std::any_of(entries.begin(), entries.end(), [](const Entry& entry) { return entry.header.kind == EntryKind::kData; });
-  const bool more_chunks = std::any_of(chunks.begin(), chunks.end(), [](const SnapshotChunkWrite& chunk) { return chunk.number > 0; });
-  return data || !state.empty() || more_chunks || create.has_value();
+  return data || !state.empty() || HasChunkFrom(*this, kTrimSnapshotChunks) || create.has_value();
+}
+
+bool WriteTask::fits(uint64_t free_bytes) const {
+  return free_bytes >= kTrimSnapshotChunks * limits::kSnapshotChunkBytes || !HasChunkFrom(*this, 1);
 }
 
 }  // namespace flotilla::storage

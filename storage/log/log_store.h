@@ -70,6 +70,10 @@ struct StateWrite {
   Bytes value;
 };
 
+// A log is trimmed only behind a snapshot. So this many chunks of a snapshot are written on a full disk too, enough for a partition's
+// state.
+inline constexpr uint32_t kTrimSnapshotChunks = 16;
+
 // Chunk `number` of snapshot `id` of the task's group.
 struct SnapshotChunkWrite {
   uint64_t id = 0;
@@ -105,10 +109,11 @@ struct WriteTask {
   size_t bytes() const;
   // Whether nothing would be written: such a task completes in its turn and costs no sync.
   bool empty() const;
-  // Refused while the disk is below its reserve: data entries, rows, further chunks, new groups. Votes, trims, deletes and the
-  // small writes by which a log is trimmed or a group reconfigured go on; the first chunk of a snapshot is one of these,
-  // since a partition's log can only be cut behind one, and all of its state fits into one.
+  // Refused while the disk is below its reserve: data entries, rows, chunks beyond kTrimSnapshotChunks, new groups. Votes, trims,
+  // deletes and the small writes by which a log is trimmed or a group reconfigured go on.
   bool grows() const;
+  // False: it has a chunk after the first, and the rest of that snapshot could use up `free_bytes`. It is then refused as if it grew.
+  bool fits(uint64_t free_bytes) const;
 };
 
 struct WriteDone {

@@ -115,7 +115,7 @@ void MemoryStore::CountSync() {
 Status MemoryStore::CheckBeforeWrite(const WriteTask& task) {
   // As the RocksDB store does: what is damaged already would be found only when it is read.
   for (const Entry& entry : task.entries) FLOTILLA_RETURN_IF_ERROR(VerifyEntry(entry));
-  if (!task.grows() || disk_.free_bytes() >= options_.reserve_bytes / 2) return {};
+  if ((!task.grows() && task.fits(disk_.free_bytes())) || disk_.free_bytes() >= options_.reserve_bytes / 2) return {};
   ++counters_.refused_disk_full;
   return About(Reason::kDiskFull, task.group, disk_.free_bytes(), " bytes free, less than half of the reserve of ", options_.reserve_bytes,
                "; free space or add a disk")

@@ -105,7 +105,8 @@ void Writer::AddTasks(Lane& lane, std::vector<QueuedTask> tasks) {
 
 Status Writer::AddTask(Lane& lane, const WriteTask& task) {
   if (task.empty()) return {};
-  if (task.grows()) {
+  const uint64_t free_after_batch = reserve_.free_bytes() - std::min<uint64_t>(reserve_.free_bytes(), lane.bytes);
+  if (task.grows() || !task.fits(free_after_batch)) {
     if (Status full = reserve_.Check(parts_.ballast.shortfall_bytes()); !full.ok()) {
       numbers_.refused_disk_full.fetch_add(1, std::memory_order_relaxed);
       return full;

@@ -88,6 +88,26 @@ class FullDiskTest(ClusterTest):
         self.wait_until_it_takes_records()
         wait_until("the space is reclaimed", lambda: max(map(disk_bytes, self.nodes)) < 10 * MIB, timeout_s=60)
 
+    def test_a_trim_frees_a_full_disk_although_the_state_of_its_producers_needs_several_chunks(self):
+        self.create_topic()
+        producers = [self.client.produce.InitProducer(produce_pb2.InitProducerRequest(), timeout=TIMEOUT_S) for _ in range(700)]
+        for sequence in range(16):
+            batch = {"records": {"records": [{"value": b"x"}]}, "base_sequence": sequence}
+            ids = [{"producer_id": one.producer_id, "producer_epoch": one.producer_epoch} for one in producers]
+            items = [{"partition": 0, "batch": {**batch, **producer}} for producer in ids]
+            request = produce_pb2.ProduceRequest(topic={"name": self.topic}, items=items)
+            for result in self.client.produce.Produce(request, timeout=TIMEOUT_S).results:
+                self.assert_written(result)
+        for _ in range(120):
+            self.assert_written(self.put(0, VALUE))
+        self.cluster.wait_until_healthy()
+        refill = functools.partial(self.fill, leave=RESERVE * 3 // 8)  # a node releases its spare ballast when its disk is full
+        wait_until("the nodes have noticed", lambda: refill() or metric(self.cluster, "flotilla_disk_unfit") == 3)
+        end = self.client.place(self.topic)
+        refill()
+        flotilla(self.cluster, "topic", "trim", self.topic, "-p", "0", "--before", str(end), "--yes")
+        wait_until("the space is reclaimed", lambda: refill() or max(map(disk_bytes, self.nodes)) < 10 * MIB, timeout_s=60)
+
     def fill_partitions(self, topic, partitions):
         """Records of 17 kB, which stay in their tables, until the disk is full."""
         items = [{"partition": number, "batch": {"records": {"records": [{"value": b"x" * 17_000}]}}} for number in partitions] * 4

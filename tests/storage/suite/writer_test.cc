@@ -186,10 +186,13 @@ TEST_P(WriterTest, BelowTheReserveOnlyWhatGrowsIsRefused) {
   EXPECT_EQ(refused.Detail("free_bytes"), std::to_string(limits::kDiskReserveBytes / 2 - 1));
   EXPECT_THAT(Put("key", "more"), FailsWith(Reason::kDiskFull));
   EXPECT_THAT(Create(kOther), FailsWith(Reason::kDiskFull));
-  EXPECT_THAT(Write({.group = kGroup, .chunks = {{.id = 1, .number = 1, .data = Bytes::Static("x")}}}), FailsWith(Reason::kDiskFull));
+  EXPECT_THAT(Write({.group = kGroup, .chunks = {{.id = 1, .number = kTrimSnapshotChunks, .data = Bytes::Static("x")}}}),
+              FailsWith(Reason::kDiskFull));
 
-  // A partition's log is cut behind a snapshot of one chunk.
-  EXPECT_THAT(Write({.group = kGroup, .chunks = {{.id = 1, .number = 0, .data = Bytes::Static("x")}}}), IsOk());
+  // A partition's log is trimmed behind a snapshot.
+  for (uint32_t number = 0; number < kTrimSnapshotChunks; ++number) {
+    EXPECT_THAT(Write({.group = kGroup, .chunks = {{.id = 1, .number = number, .data = Bytes::Static("x")}}}), IsOk());
+  }
   EXPECT_THAT(Vote({.term = Term{2}, .voted_for = kIdentity.self}), IsOk());
   EXPECT_THAT(TrimTo(LogIndex{1}), IsOk());
   EXPECT_THAT(Write({.group = kGroup, .drop_snapshots = {1}}), IsOk());
@@ -197,6 +200,12 @@ TEST_P(WriterTest, BelowTheReserveOnlyWhatGrowsIsRefused) {
   EXPECT_EQ(store().Counters().refused_disk_full, 4u);
   FLOTILLA_NOW_AND_AFTER_RESTARTS(EXPECT_THAT(All(), ElementsAre("b")); EXPECT_EQ(Loaded().hard_state.term, Term{2});
                                   EXPECT_EQ(Row("key"), "value"));
+}
+
+TEST_P(WriterTest, ASnapshotOfSeveralChunksDoesNotUseUpTheDisk) {
+  machine().SetFreeBytes(limits::kMiB);
+  EXPECT_THAT(Write({.group = kGroup, .chunks = {{.id = 1, .number = 0, .data = Bytes::Static("x")}}}), IsOk());
+  EXPECT_THAT(Write({.group = kGroup, .chunks = {{.id = 1, .number = 1, .data = Bytes::Static("x")}}}), FailsWith(Reason::kDiskFull));
 }
 
 TEST_P(WriterTest, WithSpaceAgainAppendsGoOn) {
