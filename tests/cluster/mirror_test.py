@@ -2,6 +2,7 @@
 import contextlib
 import os
 import pathlib
+import re
 import shutil
 import signal
 import tempfile
@@ -21,6 +22,8 @@ from operations import Operations
 from ports import free_ports
 from scene import long_scene, main
 from secured import Secured, run_cli, said
+
+MANUAL = pathlib.Path(__file__).parents[2] / "deploy/docs/disaster-recovery.md"
 
 
 class TwoSites(MirrorScene):
@@ -403,7 +406,7 @@ class AccessTest(MirrorScene):
             "create,alter,delete,read,write,describe topic:*",
             "read,alter,describe group:*",
             "alter queue:*",
-            "read,write path:/flotilla.mirror*",
+            re.search(r"`(read,write)` on `(path:.*?)`", MANUAL.read_text()).expand(r"\1 \2"),
         ],
     }
 
@@ -429,7 +432,9 @@ class AccessTest(MirrorScene):
             cluster = getattr(self, name)
             key = said(self.attempt(cluster, "user create mirror --key"))
             for grant in grants:
-                said(self.attempt(cluster, f"acl grant mirror {grant}"))
+                granted = self.attempt(cluster, f"acl grant mirror {grant}")
+                said(granted)
+                self.assertNotIn("warning", granted.stderr)
             said(self.attempt(cluster, f"profile add {name}", {**self.secured.by_key(key), **self.environment}))
         self.source.create_topic(self.topic, 1, 1)
         self.write(self.source, b"a")
