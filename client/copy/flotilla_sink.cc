@@ -1,5 +1,7 @@
 #include <algorithm>
+#include <cstdlib>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -21,7 +23,9 @@ namespace {
 
 constexpr char kSinkProduceMethod[] = "/flotilla.v1.ProduceService/Produce";
 constexpr char kSinkUpdateConfigMethod[] = "/flotilla.v1.AdminService/UpdateConfig";
+constexpr char kSinkGetKeyMethod[] = "/flotilla.v1.CoordinationService/Get";
 constexpr int32_t kSinkFeatureLevelMin = 7;
+constexpr int32_t kRevisionMinFeatureLevel = 9;
 
 class FlotillaSink final : public Sink {
  public:
@@ -182,7 +186,33 @@ class FlotillaSink final : public Sink {
     return merged;
   }
 
+  Error RaiseRevisionMin(int64_t revision) override {
+    const Result<v1::GetServerInfoResponse> info = ReadServerInfo(client_);
+    if (!info.ok()) return info.error();
+    if (info->feature_level() < kRevisionMinFeatureLevel) {
+      return Error(client::ErrorCode::kUnimplemented, "UNSUPPORTED", client::Retry::kNever,
+                   "the setting revision_min needs feature level " + std::to_string(kRevisionMinFeatureLevel));
+    }
+    v1::GetConfigRequest read;
+    read.mutable_resource()->set_cluster(true);
+    v1::GetConfigResponse current;
+    if (Error error = client_.Call("/flotilla.v1.AdminService/GetConfig", read, &current); !error.ok()) return error;
+    for (const v1::ConfigEntry& entry : current.entries()) {
+      if (entry.name() == "revision_min") revision = std::max<int64_t>(revision, std::strtoll(entry.value().c_str(), nullptr, 10));
+    }
+    v1::UpdateConfigRequest request;
+    request.mutable_resource()->set_cluster(true);
+    (*request.mutable_set_values())["revision_min"] = std::to_string(revision);
+    request.set_request_id(client::NewRequestId());
+    v1::UpdateConfigResponse response;
+    if (Error error = client_.Call(kSinkUpdateConfigMethod, request, &response); !error.ok()) return error;
+    revision_min_ = revision;
+    raised_roots_.clear();
+    return {};
+  }
+
   Result<bool> PutKey(const std::string& key, const std::string& value, bool overwrite) override {
+    if (Error error = RetryTransientErrors(client_, [&] { return CheckRevisionIsRaised(key); }); !error.ok()) return error;
     v1::PutRequest request;
     request.set_key(key);
     request.set_value(value);
@@ -198,13 +228,29 @@ class FlotillaSink final : public Sink {
     v1::GetRequest request;
     request.set_key(key);
     v1::GetResponse response;
-    if (Error error = client_.Call("/flotilla.v1.CoordinationService/Get", request, &response); !error.ok()) return error;
+    if (Error error = client_.Call(kSinkGetKeyMethod, request, &response); !error.ok()) return error;
     return response.has_entry() ? std::optional(response.entry().value()) : std::nullopt;
   }
 
   std::unique_ptr<Writer> NewWriter() override { return NewFlotillaWriter(client_); }
 
  private:
+  // The node of the key's coordinator may not have the new setting yet.
+  Error CheckRevisionIsRaised(const std::string& key) {
+    std::string root = key.substr(0, key.find('/', 1));
+    if (revision_min_ == 0 || raised_roots_.contains(root)) return {};
+    v1::GetRequest request;
+    request.set_key(key);
+    v1::GetResponse response;
+    if (Error error = client_.Call(kSinkGetKeyMethod, request, &response); !error.ok()) return error;
+    if (response.revision() < revision_min_) {
+      return Error(client::ErrorCode::kUnavailable, "NOT_CAUGHT_UP", client::Retry::kSafe,
+                   "the coordinator of " + root + " does not have the new revision_min yet");
+    }
+    raised_roots_.insert(std::move(root));
+    return {};
+  }
+
   Error Commit(const std::string& group, std::vector<CommittedOffset> offsets, bool copies_only) {
     for (const CommittedOffset& offset : offsets) {
       if (Error error = offset.offset == kNoCommittedOffset ? DeleteOffset(group, offset) : Error(); !error.ok()) return error;
@@ -383,6 +429,8 @@ class FlotillaSink final : public Sink {
   }
 
   client::Client& client_;
+  int64_t revision_min_ = 0;
+  std::set<std::string> raised_roots_;
 };
 
 }  // namespace

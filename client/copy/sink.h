@@ -57,6 +57,8 @@ class Sink {
   virtual Result<std::vector<std::string>> AddCertificateRules(const std::vector<std::string>& rules) = 0;
   // Splits the request into calls of the allowed size, and merges the responses. Roles are imported first, and deletions last.
   virtual Result<v1::ImportAccessResponse> ImportAccess(const v1::ImportAccessRequest& request) = 0;
+  // Raises the cluster's setting revision_min. Each later PutKey gets a larger revision. UNSUPPORTED below its feature level.
+  virtual Error RaiseRevisionMin(int64_t revision) = 0;
   // Returns false, and changes nothing, if the key exists and `overwrite` is false.
   virtual Result<bool> PutKey(const std::string& key, const std::string& value, bool overwrite) = 0;
   virtual Result<std::optional<std::string>> GetKey(const std::string& key) = 0;

@@ -150,6 +150,14 @@ constexpr std::array kKeys = {
               .unlimited = true,
               .doc = "How long a record is retained, in milliseconds, counted from its append time and not from its own timestamp. -1 "
                      "means no limit."},
+    ConfigKey{.name = "revision_min",
+              .scope = ConfigScope::kCluster,
+              .type = ConfigType::kInteger,
+              .default_value = "0",
+              .min = 0,
+              .max = 9'000'000'000'000'000,  // below 2^53, which JSON and JavaScript keep exact
+              .doc = "New fencing tokens and key revisions are larger than this. A restore or a promotion raises it to the time in "
+                     "microseconds. Lowering it does not lower them."},
     ConfigKey{.name = "timestamp_ahead_ms_max",
               .scope = ConfigScope::kTopic,
               .type = ConfigType::kInteger,

@@ -5,6 +5,7 @@
 
 #include "server/feature_levels.h"
 #include "server/metadata/compacted_topics.h"
+#include "server/metadata/config_schema.h"
 #include "server/metadata/limits.h"
 #include "server/metadata/replay.h"
 #include "server/metadata/request_memory.h"
@@ -30,7 +31,20 @@ Status CheckModeVersion(const Topic& topic, int64_t expected) {
       .With("actual", actual);
 }
 
-Result<Decision> ChangeTopicMode(const SetTopicMode& request, const Image& image) {
+// No coordinator issues a revision each microsecond. So the time is larger than every fencing token and revision of the copy's origin, even
+// if the origin keeps running.
+void RaiseRevisionMin(const Image& image, int64_t now_ms, Decision* decision) {
+  if (image.feature_level() < feature::kRevisionMin.level) return;
+  const int64_t now_us = now_ms * 1000;
+  if (now_us <= IntegerOf(EffectiveSetting(image, "revision_min"))) return;
+  record::ConfigChanged& change = *decision->records.emplace_back().mutable_config_changed();
+  change.set_config_version(image.cluster_config_version + 1);
+  record::ConfigEntry& entry = *change.add_set();
+  entry.set_name("revision_min");
+  entry.set_value(std::to_string(now_us));
+}
+
+Result<Decision> ChangeTopicMode(const SetTopicMode& request, const Image& image, int64_t now_ms) {
   FLOTILLA_RETURN_IF_ERROR(CheckLevel("a topic's mode", feature::kCopies.level, image));
   const Result<const Topic*> selected = SelectTopic(request.topic, image);
   if (!selected.ok()) return selected.status();
@@ -53,6 +67,9 @@ Result<Decision> ChangeTopicMode(const SetTopicMode& request, const Image& image
   if (decision.outcome.repeated) return decision;
   if (after.mode != before.mode || after.origin != before.origin) ++after.epoch;
   ++after.version;
+  // A promotion is stored in the CopyInfo.
+  const bool promotes = after.mode == TopicMode::kWritable && before.mode != TopicMode::kWritable && after.copy != before.copy;
+  if (promotes) RaiseRevisionMin(image, now_ms, &decision);
   decision.records.push_back(RecordOfMode(topic.id, after));
   return decision;
 }
@@ -87,7 +104,7 @@ Result<Decision> DecideTopicMode(const SetTopicMode& request, const Image& image
   fingerprint.Add(request.topic.name).Add(request.topic.id.bytes());
   fingerprint.Add(static_cast<uint64_t>(request.mode)).Add(static_cast<uint64_t>(request.expected_version));
   if (request.copy) fingerprint.Add(request.copy->copy);
-  return DecideOnce({request.tag, fingerprint.value()}, image, context, [&] { return ChangeTopicMode(request, image); });
+  return DecideOnce({request.tag, fingerprint.value()}, image, context, [&] { return ChangeTopicMode(request, image, context.now_ms); });
 }
 
 Status ImageBuilder::Add(const record::TopicModeChanged& record) {

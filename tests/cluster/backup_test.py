@@ -351,6 +351,20 @@ class BackupTest(BackupScene):
         self.assertIn("did not expand", self.run_on(self.cluster, "backup", "list", "~/backups", code=2))
         self.assertIn("needs a unit", self.backup("prune", "--older-than", "30", "--yes", code=2))
 
+    def test_fencing_tokens_and_revisions_grow_across_a_restore_without_topics(self):
+        def token(cluster):
+            return int(self.run_on(cluster, "lock", "run", "/locks/nightly", "--", "printenv", "FLOTILLA_LOCK_TOKEN"))
+
+        with Cluster(1) as lost, Cluster(3) as new:
+            keys = [f"/root{number}/key" for number in range(8)]
+            for key in keys * 2:
+                self.run_on(lost, "kv", "put", key, "value")
+            self.run_on(lost, "backup", "create", self.place)
+            after_the_backup = max(token(lost) for _ in range(3))
+            self.run_on(new, "backup", "restore", self.place)
+            revisions = [json.loads(self.run_on(new, "kv", "get", key, "-o", "json"))["revision"] for key in keys]
+            self.assertGreater(min(*revisions, token(new)), after_the_backup + 10**12)
+
     def test_a_backup_without_topics_is_a_warning(self):
         with Cluster(1) as empty:
             self.assertIn("the backup has no topic", self.start(empty, "backup", "create", self.place).communicate(timeout=60)[1])

@@ -397,6 +397,23 @@ class FailoverTest(TwoSites):
         self.assert_equal_sites()
 
 
+class FencingTest(TwoSites):
+    def test_fencing_tokens_grow_across_a_failover_and_a_failback(self):
+        def token(cluster):
+            return int(self.at(cluster, "lock run /billing/nightly -- printenv FLOTILLA_LOCK_TOKEN").stdout)
+
+        self.create(b"a")
+        self.forward("run --until-end")
+        at_east = max(token(self.east) for _ in range(3))
+        self.assertLess(token(self.west), at_east)
+        self.forward("promote --yes")
+        at_west = token(self.west)
+        self.assertGreater(at_west, token(self.east) + 10**12)
+        self.backward("run --until-end")
+        self.backward("promote --yes")
+        self.assertGreater(token(self.east), at_west)
+
+
 class AccessTest(MirrorScene):
     """Both clusters have access control. The profiles east and west are a user with the grants of the manual."""
 

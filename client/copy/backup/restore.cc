@@ -59,10 +59,11 @@ class BackupRestorer {
 
   Result<RestoreReport> Run() {
     // The first six change nothing. Promotion is last, so a writable topic has its records, committed offsets and queues.
-    for (const auto step : {&BackupRestorer::ReadCluster, &BackupRestorer::ReadBackup, &BackupRestorer::CheckNames,
-                            &BackupRestorer::CheckSubscribers, &BackupRestorer::CheckFiles, &BackupRestorer::ReadQueues,
-                            &BackupRestorer::CreateCopies, &BackupRestorer::CopyRecords, &BackupRestorer::RestoreConsumers,
-                            &BackupRestorer::RestoreKeys, &BackupRestorer::RestoreAccess, &BackupRestorer::PromoteCopies}) {
+    for (const auto step :
+         {&BackupRestorer::ReadCluster, &BackupRestorer::ReadBackup, &BackupRestorer::CheckNames, &BackupRestorer::CheckSubscribers,
+          &BackupRestorer::CheckFiles, &BackupRestorer::ReadQueues, &BackupRestorer::CreateCopies, &BackupRestorer::CopyRecords,
+          &BackupRestorer::RestoreConsumers, &BackupRestorer::RaiseRevisions, &BackupRestorer::RestoreKeys, &BackupRestorer::RestoreAccess,
+          &BackupRestorer::PromoteCopies}) {
       if (options_.dry_run && step == &BackupRestorer::CreateCopies) return Preview();
       Error error = observer_.CheckInterrupt();
       if (error.ok()) error = (this->*step)();
@@ -315,6 +316,18 @@ class BackupRestorer {
       if (Error error = (this->*step)(); !error.ok()) return error;
     }
     return report_;
+  }
+
+  // The promotion of a topic does this too, but it follows the keys, and a backup may have no topic. No revision or fencing token of the
+  // backup's cluster exceeds the time in microseconds.
+  Error RaiseRevisions() {
+    if (!restores_keys()) return {};
+    const Error error = sink_.RaiseRevisionMin(std::max(clock_.WallMillis(), manifest_.end_time_ms()) * 1000);
+    if (error.reason() != "UNSUPPORTED" && error.code() != client::ErrorCode::kPermissionDenied)
+      return error.Prefixed("cannot set revision_min");
+    observer_.on_notice("warning: fencing tokens and key revisions may be smaller than those of the backup's cluster: " +
+                        std::string(error.message()));
+    return {};
   }
 
   // Returns false if the key exists.

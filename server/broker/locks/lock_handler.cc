@@ -10,6 +10,7 @@
 #include "server/coordinator/locks/locks.h"
 #include "server/coordinator/locks/sessions.h"
 #include "server/feature_levels.h"
+#include "server/metadata/config_schema.h"
 #include "server/security/permission.h"
 
 namespace flotilla::broker {
@@ -289,11 +290,13 @@ void LockHandler::Reply(const CallContext& context, Result<std::string> answer) 
 void LockHandler::Advance(Coordinator& coordinator) {
   const auto* survival = member_.image().survivals.Find(coordinator.group());
   const metadata::Partition* partition = member_.image().FindPartition(coordinator.group());
+  const int64_t revision_min = metadata::IntegerOf(metadata::EffectiveSetting(member_.image(), "revision_min"));
   // A partition that restarted with an empty log has a later incarnation. So has one whose replicas were moved, which does no harm.
   sessions_lost_ += locks::Advance(coordinator.store(), {.monotonic = member_.time.clock().Now(),
                                                          .wall_ms = member_.time.clock().WallMillis(),
                                                          .recovery = survival == nullptr ? 0 : (*survival)->next_life.incarnation,
-                                                         .first_log = partition != nullptr && partition->next_incarnation == 1});
+                                                         .first_log = partition != nullptr && partition->next_incarnation == 1,
+                                                         .revision_min = revision_min});
 }
 
 void LockHandler::Settle(Coordinator& coordinator) {

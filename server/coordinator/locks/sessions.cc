@@ -48,6 +48,7 @@ size_t Advance(Store& store, const Now& now) {
   const size_t before = by_end.size();
   store.AdvanceClock(now.monotonic);
   if (now.recovery > store.recovery() || (!now.first_log && store.decided() == 0)) BeginAfterLoss(store, now);
+  store.RaiseRevision(now.revision_min);
   while (!by_end.empty() && by_end.begin()->first <= store.clock_ms()) EndSession(store, by_end.begin()->second);
   if (!by_end.empty() && store.clock_ms() - store.committed_clock_ms() >= kClockRecordMs) store.Commit();
   return before - by_end.size();

@@ -19,6 +19,8 @@ struct Now {
   uint64_t recovery = 0;
   // False if this log replaces one that was lost.
   bool first_log = true;
+  // The cluster's setting: new revisions and fencing tokens are larger.
+  int64_t revision_min = 0;
 };
 
 // Advances the clock, handles a loss of the log, and ends the expired sessions. Returns the number of sessions ended.

@@ -131,6 +131,12 @@ void Store::Commit() {
   decision_.Clear();
 }
 
+void Store::RaiseRevision(int64_t revision) {
+  if (revision <= revision_) return;
+  revision_ = revision;
+  Commit();
+}
+
 void Store::NoteCallFinished(uint64_t call) {
   if (call == 0 || !finished_calls_.insert(call).second) return;
   finished_calls_by_age_.push_back(call);

@@ -59,6 +59,8 @@ class Store final : public coordinator::Kind {
   void RemoveClaim(const ClaimRow& claim);
   void RemoveKey(const std::string& key, int64_t revision);
   void Commit();
+  // A decision of its own, unless the revision is that large already. No change is lost, so watches cross this gap.
+  void RaiseRevision(int64_t revision);
 
   // --- time
   // The total time for which the coordinator has had a leader. It never runs faster than the leaders' clocks.

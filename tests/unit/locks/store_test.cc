@@ -36,6 +36,18 @@ TEST_F(StoreTest, ANewLogContinuesBeyondTheLostRevisions) {
   EXPECT_TRUE(WatchFrom(lost + 1).compacted());
 }
 
+TEST_F(StoreTest, RevisionsExceedRevisionMinAndSessionsAndWatchesContinue) {
+  Open("a");
+  const int64_t before = Put("/a/x", "1");
+  now_.revision_min = 5'000;
+  Pass(100);
+  now_.revision_min = 0;
+  ChangeLeader();
+  EXPECT_EQ(Put("/a/x", "2"), 5'001);
+  EXPECT_TRUE(Lives("a"));
+  EXPECT_EQ(WatchFrom(before).changes_size(), 2);
+}
+
 TEST_F(StoreTest, AnUnsafeRecoveryEndsTheSessionsOnceAndKeepsTheKeys) {
   Open("before");
   Put("/a/x", "kept");

@@ -41,6 +41,19 @@ TEST_F(TopicModesTest, TheEpochFollowsModeAndOriginAndTheVersionEveryChange) {
   EXPECT_EQ(state().copy, "from the west");
 }
 
+TEST_F(TopicModesTest, OnlyAPromotionRaisesRevisionMinAndOnlyFromFeatureLevel9) {
+  ASSERT_EQ(Set(TopicMode::kReadOnly), "OK");
+  ASSERT_EQ(Set(TopicMode::kWritable), "OK");
+  ASSERT_EQ(Set(TopicMode::kCopy, EncodedCopyInfo{"copying", "east"}), "OK");
+  EXPECT_FALSE(scene_.image().cluster_configs.contains("revision_min"));
+  const SetTopicMode promotion{.topic = {.name = "t"}, .copy = EncodedCopyInfo{"promoted", "east"}, .expected_version = 3};
+  Image old = scene_.image();
+  old.cluster->feature_level = 8;
+  EXPECT_EQ(DecideTopicMode(promotion, old, {.now_ms = 7})->records.size(), 1U);
+  ASSERT_TRUE(scene_.Do(DecideTopicMode(promotion, scene_.image(), {.now_ms = 7})).ok());
+  EXPECT_EQ(scene_.image().cluster_configs.at("revision_min"), "7000");
+}
+
 TEST_F(TopicModesTest, ACallThatChangesNothingWritesNothing) {
   const size_t batches = scene_.log().size();
   EXPECT_EQ(Set(TopicMode::kWritable), "OK");
