@@ -31,8 +31,8 @@ set(engine_sources chunk.cc commit_markers.cc engine.cc holes.cc patterns.cc que
     kafka_client.cc kafka_reader.cc kafka_records.cc kafka_source.cc)
 
 # mirror/
-set(mirror_sources mirror/compare.cc mirror/decisions.cc mirror/mirror.cc mirror/needed_grants.cc mirror/offset_sync.cc mirror/promote.cc
-    mirror/queue_sync.cc mirror/resolve.cc mirror/site.cc mirror/status.cc mirror/topic_copier.cc)
+set(mirror_sources mirror/compare.cc mirror/decisions.cc mirror/hidden_consumers.cc mirror/mirror.cc mirror/needed_grants.cc
+    mirror/offset_sync.cc mirror/promote.cc mirror/queue_sync.cc mirror/resolve.cc mirror/site.cc mirror/status.cc mirror/topic_copier.cc)
 
 # backup/
 set(backup_sources backup_plan.cc backup_reader.cc backup_writer.cc catalog.cc create.cc directory_store.cc format.cc job_runner.cc

@@ -57,8 +57,11 @@ class FlotillaSource final : public Source {
     return error.reason() == client::reasons::kTopicNotFound ? Error() : error;
   }
 
+  Error CheckMayDescribeGroup(const std::string& group) override { return OffsetsOfGroup(group, {}).error(); }
+  Error CheckMayDescribeQueue(const std::string& queue) override { return QueueHasWorkers(client_, queue).error(); }
+
   Result<std::vector<PartitionOffsets>> ListOffsets(const SourceTopic& topic) override {
-    return ListPartitionOffsets(client_, topic.key, topic.partition_count);
+    return ListPartitionOffsets(client_, topic.key, topic.partition_count, topic.skipped_partitions);
   }
 
   Result<std::vector<int64_t>> ReadSince(const SourceTopic& topic) override {

@@ -120,6 +120,12 @@ class KafkaSource final : public Source {
     return ReadSettings({&described, 1});
   }
 
+  Error CheckMayDescribeGroup(const std::string& group) override {
+    if (Error error = Connect(); !error.ok()) return error;
+    return OffsetsOfGroup(group, {}, nullptr).error();
+  }
+  Error CheckMayDescribeQueue(const std::string& /*queue*/) override { return {}; }
+
   Result<std::vector<PartitionOffsets>> ListOffsets(const SourceTopic& topic) override {
     if (Error error = Connect(); !error.ok()) return error;
     std::vector<int32_t> partitions(static_cast<size_t>(topic.partition_count));

@@ -72,6 +72,9 @@ class Source {
   virtual Result<std::vector<SourceTopic>> ListTopics(const std::vector<std::string>& patterns) = 0;
   // For a topic that ListTopics no longer returns. PERMISSION_DENIED: it may exist, and the caller has lost its grant.
   virtual Error ConfirmDeleted(const std::string& topic) = 0;
+  // For a group or a queue that the lists below omit. PERMISSION_DENIED: it may exist, and the caller has lost its grant.
+  virtual Error CheckMayDescribeGroup(const std::string& group) = 0;
+  virtual Error CheckMayDescribeQueue(const std::string& queue) = 0;
   // By partition, and not older than the call. An error of one partition fails the call.
   virtual Result<std::vector<PartitionOffsets>> ListOffsets(const SourceTopic& topic) = 0;
   // By partition: the ReadFrom::read_since_ms of a read that starts now. At least 1 in a compacted topic of a Flotilla cluster, else 0.

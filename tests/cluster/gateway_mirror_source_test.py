@@ -56,6 +56,20 @@ class MirrorSourceTest(SecuredGatewayScene):
         offsets = groups.GetOffsets(group_pb2.GetOffsetsRequest(group=self.topic), timeout=PATIENCE_S).offsets
         self.assertEqual([offset.offset for offset in offsets], [1])
 
+    def test_a_lost_grant_on_a_group_is_reported_and_its_deletion_is_not(self):
+        def as_root(command):
+            said(run_cli("-b", self.cluster.addresses(), *command.split(), environment=self.secured.by_certificate("root")))
+
+        self.create_topic()
+        self.assert_written(self.client.write(self.topic, b"a"))
+        commit(self.client, "hidden", self.topic, 1)
+        said(self.mirror())
+        as_root("acl grant --deny mirror describe group:hidden")
+        wait_until("the mirror fails", lambda: "group hidden is no longer copied" in self.mirror().stderr)
+        as_root("group delete hidden --yes")
+        as_root("acl revoke mirror --deny describe group:hidden")
+        wait_until("the mirror succeeds", lambda: self.mirror().returncode == 0)
+
     def test_append_times_do_not_fall_after_a_restart_behind_a_gap(self):
         self.create_topic(config={"transactions": "true", "retention_ms": "-1"})
         producer = self.producer({**self.certificate("root"), "transactional.id": "late"})

@@ -443,6 +443,46 @@ class AccessTest(MirrorScene):
     def attempt(self, cluster, command, who=None):
         return run_cli("-b", cluster.addresses(), *command.split(), environment=who or self.root)
 
+    def test_a_lost_grant_on_a_group_or_a_queue_is_reported_and_a_deletion_is_not(self):
+        self.environment = {"XDG_CONFIG_HOME": str(self.folder)}
+        for name in self.GRANTS:
+            cluster = getattr(self, name)
+            key = said(self.attempt(cluster, "user create copier --key"))
+            self.addCleanup(self.attempt, cluster, "user delete copier --yes")
+            for grant in (*self.GRANTS[name], "alter,write topic:*", "describe cluster"):
+                said(self.attempt(cluster, f"acl grant copier {grant}"))
+            said(self.attempt(cluster, f"profile add {name}", {**self.secured.by_key(key), **self.environment}))
+        self.source.create_topic(self.topic, 1, 1)
+        self.write(self.source, b"a", b"b")
+        for group in ("hidden", "deleted", "visible"):
+            commit(self.source, group, self.topic, 1)
+        worker = Worker(self.source, "mailer", self.topic)
+        worker.finish(*worker.take(2))
+        self.forward("run --until-end")
+        commit(self.sink, "local", self.topic, 1)
+        said(self.attempt(self.east, "acl grant --deny copier describe,read group:local"))
+        said(self.attempt(self.east, "group delete deleted --yes"))
+        self.forward("run --until-end")
+
+        for kind, name in (("group", "hidden"), ("queue", "mailer")):
+            problem = f"{kind} {name} is no longer copied"
+            said(self.attempt(self.east, f"acl grant --deny copier describe,read {kind}:{name}"))
+            self.assertIn(problem, self.forward("status", status=9).stdout)
+            self.assertIn("nothing was changed: " + problem, self.forward("promote --yes", status=6).stderr)
+            self.assertIn(problem, self.forward("run --until-end", status=6).stderr)
+            self.assertIn(problem, self.at_west_alone("status", status=9).stdout)
+            said(self.attempt(self.east, f"acl revoke copier --deny describe,read {kind}:{name}"))
+            self.forward("run --until-end")
+            self.at_west_alone("status")
+
+        mirror = self.start_mirror()
+        said(self.attempt(self.east, "acl grant --deny copier describe,read group:hidden"))
+        mirror.wait_for_log("group hidden is no longer copied")
+        commit(self.source, "visible", self.topic, 2)
+        wait_until("other groups are still copied", lambda: committed(self.sink, "visible") == {(self.topic, 0): 2})
+        said(self.attempt(self.west, "group delete hidden --yes"))
+        mirror.wait_for_log("committed offsets: working again")
+
     def test_the_documented_grants_suffice_and_users_are_followed(self):
         self.environment = {"XDG_CONFIG_HOME": str(self.folder)}
         for name, grants in self.GRANTS.items():

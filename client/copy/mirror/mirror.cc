@@ -212,6 +212,7 @@ Error Mirror::OpenCopier(Entry& entry) {
   const TopicStatus report = last->value_or(TopicStatus());
   entry.copier = std::make_unique<TopicCopier>(link_, engine_, state_.copied, *entry.sink, report);
   entry.offsets_time_ms = report.offsets_time_ms();
+  entry.consumers = StoredConsumers(report, options_.groups);
   entry.reported_at.reset();
   return {};
 }
@@ -274,6 +275,7 @@ Error Mirror::FollowOffsets(std::optional<ConsumerStates> read, int64_t read_tim
     for (const auto& [group, committed] : read->offsets) names.push_back(group);
     for (const v1::QueueState& queue : read->queues) names.push_back(queue.queue());
     WarnOfUnmatchedPattern(options_.groups, names, "group with committed offsets, and no queue, in these topics", &unmatched_groups_);
+    hidden_consumer_error_ = FollowConsumerNames(*read);
   }
   CopyPositions positions;
   std::vector<TopicKey> copies;
@@ -300,11 +302,26 @@ Error Mirror::FollowOffsets(std::optional<ConsumerStates> read, int64_t read_tim
   Error queue_error = ImportQueues(positions, copies);
   if (!result->error.ok()) return result->error;
   if (!queue_error.ok()) return queue_error;
+  if (!hidden_consumer_error_.ok()) return hidden_consumer_error_;
   state_.offsets_time_ms = result->read_time_ms;
   state_.active_groups = result->active_groups;
   LogChange("committed offsets", SkippedConsumersText(state_), &offsets_problem_);
   for (const auto& [name, position] : positions) entries_[name].offsets_time_ms = result->read_time_ms;
   return {};
+}
+
+Error Mirror::FollowConsumerNames(const ConsumerStates& read) {
+  std::map<std::string, ConsumerNames> listed = ConsumersByTopic(read.offsets, read.queues);
+  Error first;
+  for (const TopicKey& topic : read.topics) {
+    const auto found = entries_.find(topic.name);
+    if (found == entries_.end() || !found->second.copier) continue;
+    Entry& entry = found->second;
+    const Error error = FindHiddenConsumers(link_, KeyOf(entry.copier->topic()), entry.consumers, &listed[topic.name]);
+    entry.consumers = std::move(listed[topic.name]);
+    if (first.ok()) first = error;
+  }
+  return first;
 }
 
 void Mirror::TakeSnapshot(ConsumerStates read, int64_t read_time_ms, const CopyPositions& positions) {
@@ -372,6 +389,7 @@ Error Mirror::Report(bool current, bool all) {
     report.set_problem(entry.problem);
     report.set_offsets_time_ms(entry.offsets_time_ms);
     report.set_offsets_problem(offsets_problem_);
+    if (entry.copier) StoreConsumers(entry.consumers, &report);
 
     // Without a copier, a report on a copy would erase what its own mirror has stored.
     if (!entry.sink || (!entry.copier && entry.sink->mode() == v1::TOPIC_MODE_COPY) || !error.ok()) continue;

@@ -18,6 +18,7 @@
 #include <thread>
 #include <vector>
 
+#include "client/copy/mirror/hidden_consumers.h"
 #include "client/copy/mirror/queue_sync.h"
 #include "client/copy/mirror/topic_copier.h"
 
@@ -79,6 +80,7 @@ class Mirror {
     std::string problem;
     int64_t refused_failback_version = -1;  // the mode version whose end offsets did not allow a failback in place
     int64_t offsets_time_ms = 0;
+    ConsumerNames consumers;  // at the source, with the hidden ones
     // Of the last report that was stored.
     std::optional<MonotonicTime> reported_at;
     std::string reported_problems;
@@ -100,6 +102,7 @@ class Mirror {
   Error OpenCopier(Entry& entry);
   void SetState(const std::string& name, Entry& entry, CopyState state, const std::string& problem) const;
   Error FollowOffsets(std::optional<ConsumerStates> read, int64_t read_time_ms);
+  Error FollowConsumerNames(const ConsumerStates& read);
   void TakeSnapshot(ConsumerStates read, int64_t read_time_ms, const CopyPositions& positions);
   Error ImportQueues(const CopyPositions& positions, const std::vector<TopicKey>& copies);
   Error FollowAccess();
@@ -120,6 +123,7 @@ class Mirror {
   std::optional<std::vector<TopicKey>> source_topics_;  // of the previous round
   OffsetSync offsets_;
   QueueSync queues_;
+  Error hidden_consumer_error_;  // of the snapshot
   std::string access_fingerprint_;
   // As last logged.
   std::string link_problem_;

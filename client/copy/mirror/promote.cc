@@ -10,6 +10,7 @@
 #include "client/copy/flotilla_calls.h"
 #include "client/copy/flotilla_queues.h"
 #include "client/copy/holes.h"
+#include "client/copy/mirror/hidden_consumers.h"
 #include "client/copy/mirror/needed_grants.h"
 #include "client/copy/patterns.h"
 #include "client/copy/queue_state.h"
@@ -239,6 +240,9 @@ Result<std::string> CheckBeforeFreezing(const Link& link, const std::vector<Topi
   }
   for (const TopicPair& pair : pairs) {  // every partition has a leader that takes this user's writes
     if (const auto ends = link.sink_site.sink().Barrier(*pair.sink); !ends.ok()) return ends.error().Prefixed("destination");
+    const auto report = link.sink_site.ReadReport(*pair.sink);
+    if (!report.ok()) return report.error().Prefixed("destination");
+    if (Error error = CheckNoConsumerIsHidden(link, *pair.sink, report->value_or(TopicStatus()), options.groups); !error.ok()) return error;
   }
   if (Error error = CheckGroupsAreEmpty(link.sink_site, *groups); !error.ok()) return error;
   if (Error error = CheckQueuesAreIdle(link.sink_site, *queues); !error.ok()) return error;

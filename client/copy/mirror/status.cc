@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "client/copy/mirror/hidden_consumers.h"
+
 namespace flotilla::copy {
 namespace {
 
@@ -121,6 +123,10 @@ Result<std::vector<CopyStatus>> ReadStatus(const Link& link, const std::vector<s
     if (!found->has_value() && patterns.empty()) continue;
     CopyStatus& status = all.emplace_back(found->value_or(CopyStatus()));
     status.set_topic(pair.source.key.name);
+    if (action == TopicAction::kCopy && status.report().offsets_problem().empty()) {
+      const Error hidden = CheckNoConsumerIsHidden(link, *pair.sink, status.report(), {});
+      if (!hidden.ok()) status.mutable_report()->set_offsets_problem(std::string(hidden.message()));
+    }
     if (source_ends || status.state() == mirror::v1::COPY_STATE_STOPPED) continue;
     if (action == TopicAction::kPromoted) {
       const Result<std::string> writes = DescribeWritesAtSource(link, pair);

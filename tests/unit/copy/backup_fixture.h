@@ -61,8 +61,12 @@ class BackedUpCluster final : public Source {
     return topics;
   }
   Error ConfirmDeleted(const std::string&) override { return denial; }
+  Error CheckMayDescribeGroup(const std::string&) override { return {}; }
+  Error CheckMayDescribeQueue(const std::string&) override { return {}; }
   Result<std::vector<PartitionOffsets>> ListOffsets(const SourceTopic& topic) override {
     const BackedUpLog& log = logs.at(topic.key.name);
+    if (topic.skipped_partitions.contains(0)) return std::vector<PartitionOffsets>(1);
+    if (log.leaderless) return BackupError(client::ErrorCode::kUnavailable, client::reasons::kNoLeader, "no leader");
     return std::vector<PartitionOffsets>{{.log_start_offset = log.start, .last_stable_offset = log.end, .high_watermark = log.end}};
   }
   Result<std::vector<int64_t>> ReadSince(const SourceTopic& topic) override { return std::vector{logs.at(topic.key.name).read_since_ms}; }
