@@ -101,6 +101,14 @@ client::Result<copy::RecoveryTimes> ListBackupRecoveries(client::Client& cluster
   return times;
 }
 
+client::Result<copy::LeaderlessPartitions> ListLeaderlessPartitions(client::Client& cluster) {
+  const auto partitions = copy::ListPartitionDetails(cluster, std::nullopt, v1::PARTITION_FILTER_LEADERLESS);
+  if (!partitions.ok()) return partitions.error();
+  copy::LeaderlessPartitions leaderless;
+  for (const v1::PartitionDetails& details : *partitions) leaderless[details.topic().topic_id()].insert(details.partition().partition());
+  return leaderless;
+}
+
 client::Result<copy::BackupSummary> BackUpCluster(Session& session, client::Client& cluster, copy::ObjectStore& store,
                                                   copy::CreateBackupOptions options) {
   options.list_recoveries = [&cluster] { return ListBackupRecoveries(cluster); };
@@ -120,10 +128,15 @@ client::Error BackupDamageError(const copy::BackupVerification& result) {
 int RunBackupCreate(Session& session, copy::ObjectStore& store, const BackupArguments& arguments) {
   const client::Result<copy::BackupSummary> summary =
       BackUpCluster(session, session.client(), store,
-                    {.topics = arguments.topics, .access = arguments.access, .full = arguments.full, .limits = arguments.limits()});
+                    {.topics = arguments.topics,
+                     .access = arguments.access,
+                     .full = arguments.full,
+                     .limits = arguments.limits(),
+                     .list_leaderless = [&session] { return ListLeaderlessPartitions(session.client()); }});
   if (!summary.ok()) return FailBackup(session, summary.error().Prefixed("no backup was created"));
   if (summary->topics.empty()) session.Say("warning: the backup has no topic; check the cluster and this user's grants");
   PrintCreatedBackup(session, *summary);
+  if (!summary->unavailable.empty()) return kExitPartial;  // the metrics stay those of the last complete backup
   if (arguments.metrics_file.empty()) return kExitOk;
   const int failure = ReplaceFile(arguments.metrics_file, BackupMetricsText(arguments.place.place, *summary), 0644);
   if (failure == 0) return kExitOk;
@@ -146,7 +159,8 @@ int RunBackupVerify(Session& session, copy::ObjectStore& store, const BackupArgu
       copy::VerifyBackups(store, arguments.backup_id, BackupDisplay(session).observer());
   if (!result.ok()) return FailBackup(session, result.error());
   PrintBackupVerification(session, *result);
-  return result->damaged.empty() ? kExitOk : session.Fail(BackupDamageError(*result));
+  if (!result->damaged.empty()) return session.Fail(BackupDamageError(*result));
+  return result->backups.back().unavailable.empty() ? kExitOk : kExitPartial;
 }
 
 int RunBackupPrune(Session& session, copy::ObjectStore& store, const BackupArguments& arguments) {
@@ -205,7 +219,7 @@ int RunBackupRestore(Session& session, copy::ObjectStore& store, const BackupArg
       copy::RestoreBackup(store, *copy::NewFlotillaSink(session.client()), clock, options, BackupDisplay(session).observer());
   if (!report.ok()) return FailBackup(session, report.error());
   PrintRestoreReport(session, *report, arguments.dry_run);
-  return kExitOk;
+  return report->unavailable.empty() ? kExitOk : kExitPartial;
 }
 
 using BackupAction = int (*)(Session&, copy::ObjectStore&, const BackupArguments&);

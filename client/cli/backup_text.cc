@@ -38,6 +38,12 @@ BackupJson BackupHolesJson(const std::vector<copy::BackupHole>& holes) {
   return list;
 }
 
+BackupJson UnavailablePartitionsJson(const std::vector<copy::UnavailablePartition>& unavailable) {
+  BackupJson list = BackupJson::array();
+  for (const auto& [topic, partition, end] : unavailable) list.push_back({{"topic", topic}, {"partition", partition}, {"end_offset", end}});
+  return list;
+}
+
 BackupJson BackupSummaryJson(const copy::BackupSummary& summary) {
   return {{"id", summary.id},
           {"cluster_id", summary.cluster_id},
@@ -48,7 +54,8 @@ BackupJson BackupSummaryJson(const copy::BackupSummary& summary) {
           {"size_bytes", summary.size_bytes},
           {"added_bytes", summary.added_bytes},
           {"access", summary.has_access},
-          {"holes", BackupHolesJson(summary.holes)}};
+          {"holes", BackupHolesJson(summary.holes)},
+          {"unavailable_partitions", UnavailablePartitionsJson(summary.unavailable)}};
 }
 
 BackupJson BackupListJson(const std::vector<copy::BackupSummary>& backups, const std::vector<copy::DamagedBackupFile>& damaged) {
@@ -64,6 +71,12 @@ BackupJson BackupListJson(const std::vector<copy::BackupSummary>& backups, const
 void PrintBackupHoles(Session& session, const std::string& id, const std::vector<copy::BackupHole>& holes) {
   for (const auto& [topic, hole] : holes)
     session.out() << "hole in backup " << id << ": topic " << topic << ", " << copy::DescribeHole(hole) << "\n";
+}
+
+void PrintUnavailablePartitions(Session& session, const std::string& id, const std::vector<copy::UnavailablePartition>& unavailable) {
+  for (const copy::UnavailablePartition& one : unavailable) {
+    session.out() << "backup " << id << " is incomplete: " << copy::DescribeUnavailable(one) << "\n";
+  }
 }
 
 // It names the cluster, because the default cluster may have a topic of the same name.
@@ -85,6 +98,7 @@ BackupJson RestoreReportJson(const copy::RestoreReport& report, bool dry_run) {
   return {{"backup_id", report.backup_id},
           {"topics", topics},
           {"holes", BackupHolesJson(report.holes)},
+          {"unavailable_partitions", UnavailablePartitionsJson(report.unavailable)},
           {"groups", report.groups},
           {"queues", report.queues},
           {"keys_restored", report.keys_restored},
@@ -103,6 +117,7 @@ void PrintCreatedBackup(Session& session, const copy::BackupSummary& summary) {
                 << BackupCount(static_cast<uint64_t>(summary.record_count), "record") << ", " << BackupSizeText(summary.size_bytes) << " ("
                 << BackupSizeText(summary.added_bytes) << " added)\n";
   PrintBackupHoles(session, summary.id, summary.holes);
+  PrintUnavailablePartitions(session, summary.id, summary.unavailable);
 }
 
 void PrintBackupCatalog(Session& session, const copy::BackupCatalog& catalog) {
@@ -131,6 +146,11 @@ void PrintBackupCatalog(Session& session, const copy::BackupCatalog& catalog) {
     table.Add(row);
   }
   table.Print(session.out());
+  for (const copy::BackupSummary& summary : catalog.backups) {
+    if (summary.unavailable.empty()) continue;
+    session.Say("warning: backup " + summary.id + " is incomplete: " + BackupCount(summary.unavailable.size(), "partition") +
+                " had no leader");
+  }
 }
 
 void PrintBackupVerification(Session& session, const copy::BackupVerification& result) {
@@ -143,7 +163,8 @@ void PrintBackupVerification(Session& session, const copy::BackupVerification& r
   for (const copy::BackupSummary& summary : result.backups) {
     const auto affects = [&summary](const copy::DamagedBackupFile& file) { return file.backups.contains(summary.id); };
     const bool damaged = std::any_of(result.damaged.begin(), result.damaged.end(), affects);
-    session.out() << "backup " << summary.id << (damaged ? " is damaged\n" : " is intact\n");
+    if (damaged || summary.unavailable.empty()) session.out() << "backup " << summary.id << (damaged ? " is damaged\n" : " is intact\n");
+    PrintUnavailablePartitions(session, summary.id, summary.unavailable);
     PrintBackupHoles(session, summary.id, summary.holes);
   }
   for (const copy::DamagedBackupFile& file : result.damaged) session.out() << file.message << "\n";
@@ -185,6 +206,7 @@ void PrintRestoreReport(Session& session, const copy::RestoreReport& report, boo
     out << "existing users and roles that were not overwritten: " << JoinText(report.subjects_kept, ", ") << "\n";
   if (!report.certificate_rules.empty()) out << "added certificate rules: " << JoinText(report.certificate_rules, ", ") << "\n";
   PrintBackupHoles(session, report.backup_id, report.holes);
+  PrintUnavailablePartitions(session, report.backup_id, report.unavailable);
   for (const copy::RestoredTopic& topic : report.topics) {
     if (topic.already_restored) out << "topic " << topic.name << " was already restored\n";
     else if (dry_run) out << restored << "topic " << topic.name << "\n";

@@ -11,11 +11,11 @@
 namespace flotilla::copy {
 namespace {
 
-// Appends the offsets of the next partitions, as many as one request takes.
-Error ListNextPartitionOffsets(client::Client& client, const TopicKey& topic, int32_t partition_count, std::vector<PartitionOffsets>* all) {
+// Appends the offsets of the partitions up to `end`.
+Error ListNextPartitionOffsets(client::Client& client, const TopicKey& topic, int32_t end, std::vector<PartitionOffsets>* all) {
   v1::ListOffsetsRequest request;
   const auto first = static_cast<int32_t>(all->size());
-  for (int32_t partition = first; partition < std::min(partition_count, first + kItemsPerRequestMax); ++partition) {
+  for (int32_t partition = first; partition < end; ++partition) {
     v1::ListOffsetsItem& item = *request.add_items();
     *item.mutable_topic() = TopicRefOf(topic);
     item.set_partition(partition);
@@ -45,6 +45,11 @@ v1::TopicRef TopicRefOf(const TopicKey& topic) {
 
 Error PartitionItemError(const TopicKey& topic, int32_t partition, const v1::Error& error) {
   return Error::From(error).Prefixed(topic.name + "/" + std::to_string(partition));
+}
+
+int32_t EndOfPartitionRun(int32_t first, int32_t partition_count, const std::set<int32_t>& skipped) {
+  const auto next_skipped = skipped.lower_bound(first);
+  return std::min({partition_count, first + kItemsPerRequestMax, next_skipped == skipped.end() ? partition_count : *next_skipped});
 }
 
 Error MalformedResponseError(const std::string& method) {
@@ -111,17 +116,25 @@ Result<std::vector<v1::Topic>> ListMatchingTopics(client::Client& client, const 
   return topics;
 }
 
-Result<std::vector<PartitionOffsets>> ListPartitionOffsets(client::Client& client, const TopicKey& topic, int32_t partition_count) {
+Result<std::vector<PartitionOffsets>> ListPartitionOffsets(client::Client& client, const TopicKey& topic, int32_t partition_count,
+                                                           const std::set<int32_t>& skipped) {
   std::vector<PartitionOffsets> all;
   while (std::ssize(all) < partition_count) {
-    const Error error = RetryTransientErrors(client, [&] { return ListNextPartitionOffsets(client, topic, partition_count, &all); });
+    const int32_t end = EndOfPartitionRun(static_cast<int32_t>(all.size()), partition_count, skipped);
+    if (end == std::ssize(all)) {
+      all.emplace_back();
+      continue;
+    }
+    const Error error = RetryTransientErrors(client, [&] { return ListNextPartitionOffsets(client, topic, end, &all); });
     if (!error.ok()) return error;
   }
   return all;
 }
 
-Result<std::vector<v1::PartitionDetails>> ListPartitionDetails(client::Client& client, const std::optional<TopicKey>& topic) {
+Result<std::vector<v1::PartitionDetails>> ListPartitionDetails(client::Client& client, const std::optional<TopicKey>& topic,
+                                                               v1::PartitionFilter filter) {
   v1::ListPartitionsRequest request;
+  request.set_filter(filter);
   if (topic) *request.mutable_topic() = TopicRefOf(*topic);
   v1::ListPartitionsResponse response;
   if (Error error = ReadAllPages(client, "/flotilla.v1.AdminService/ListPartitions", request, &response); !error.ok()) return error;

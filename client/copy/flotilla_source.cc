@@ -70,7 +70,12 @@ class FlotillaSource final : public Source {
       return std::vector<int64_t>(static_cast<size_t>(topic.partition_count));
     std::vector<int64_t> times;
     while (std::ssize(times) < topic.partition_count) {
-      if (Error error = RetryTransientErrors(client_, [&] { return ReadNextSinceTimes(topic, &times); }); !error.ok()) return error;
+      const int32_t end = EndOfPartitionRun(static_cast<int32_t>(times.size()), topic.partition_count, topic.skipped_partitions);
+      if (end == std::ssize(times)) {
+        times.push_back(0);
+        continue;
+      }
+      if (Error error = RetryTransientErrors(client_, [&] { return ReadNextSinceTimes(topic, end, &times); }); !error.ok()) return error;
     }
     return times;
   }
@@ -159,13 +164,13 @@ class FlotillaSource final : public Source {
     return effective;
   }
 
-  // Appends the times of the next partitions, as many as one request takes.
-  Error ReadNextSinceTimes(const SourceTopic& topic, std::vector<int64_t>* times) {
+  // Appends the times of the partitions up to `end`.
+  Error ReadNextSinceTimes(const SourceTopic& topic, int32_t end, std::vector<int64_t>* times) {
     v1::FetchRequest request;
     request.set_max_wait_ms(0);
     request.set_receive_bytes_max(client::ReceiveBytesMax(client_.options().connection));
     const auto first = static_cast<int32_t>(times->size());
-    for (int32_t number = first; number < std::min(topic.partition_count, first + kItemsPerRequestMax); ++number) {
+    for (int32_t number = first; number < end; ++number) {
       v1::FetchPartition& partition = *request.add_partitions();
       *partition.mutable_topic() = TopicRefOf(topic.key);
       partition.set_partition(number);

@@ -6,6 +6,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -29,6 +30,8 @@ struct SourceTopic {
   std::map<std::string, std::string> config = {};
   std::vector<std::string> inherited_config = {};  // the names of those that it inherits
   std::vector<v1::CopyHole> holes = {};            // if it is or was a copy
+  // Set by the caller. ListOffsets and ReadSince of a Flotilla cluster do not ask these partitions, and return zeros for them.
+  std::set<int32_t> skipped_partitions = {};
 };
 
 struct PartitionOffsets {

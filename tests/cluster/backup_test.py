@@ -393,6 +393,47 @@ class BackupTest(BackupScene):
         self.run_on(self.target, "get", self.topic, "gone", code=4)
 
 
+class LeaderlessBackupTest(BackupScene):
+    NODES = 3
+
+    def test_everything_else_is_saved_and_no_command_takes_the_backup_for_complete(self):
+        self.client.create_topic(self.topic, 3, 1)
+        self.client.create_topic(self.topic + ".compacted", 3, 1, config={"cleanup": "compact"})
+        self.client.create_topic(self.topic + ".replicated", 1, 3)
+        metrics = self.folder / "backup.prom"
+        for partition in range(3):
+            self.assert_written(self.client.write(self.topic, b"first", partition=partition))
+        complete = self.create("--metrics-file", metrics)["id"]
+        last_success = metrics.read_text()
+        for partition in range(3):
+            self.assert_written(self.client.write(self.topic, b"second", partition=partition))
+        self.assert_written(self.client.write(self.topic + ".replicated", b"new"))
+        commit(self.cluster, "billing", self.topic, 2)
+        down = self.cluster.leader_of(self.topic)
+        down.kill()
+        listed = ("partition", "list", self.topic, "--leaderless")
+        wait_until("the partition is leaderless", lambda: self.topic in self.run_on(self.cluster, *listed))
+
+        named = f"is incomplete: partition {self.topic}/0 had no leader, so its records from offset 1 on are missing"
+        self.assertIn(named, self.backup("create", "--metrics-file", metrics, "--timeout", "10s", code=8))
+        self.assertEqual(metrics.read_text(), last_success)
+        self.assertIn(named, self.backup("verify", code=8))
+        self.assertIn("had no leader", self.backup("prune", "--keep", 1, "--yes", code=9))
+        backups = json.loads(self.backup("list", "-o", "json"))["backups"]
+        self.assertEqual((backups[0]["id"], backups[0]["unavailable_partitions"]), (complete, []))
+        self.assertIn({"topic": self.topic, "partition": 0, "end_offset": 1}, backups[1]["unavailable_partitions"])
+        self.backup("restore", "--topics", self.topic + ".replicated")
+        self.assertIn(named, self.backup("restore", code=8))
+        self.assertEqual([end for _, end, _ in contents(self.target, self.topic).values()], [1, 2, 2])
+        self.assertEqual(self.target.nodes[0].client.values(self.topic + ".replicated"), [b"new"])
+        self.assertEqual(committed(self.target, "billing", self.topic), [(1, b"")])
+
+        self.cluster.heal()
+        self.assertEqual(self.create()["record_count"], 7)
+        self.backup("verify")
+        self.backup("prune", "--keep", 1, "--yes")
+
+
 @long_scene
 class BackupUnderLoadTest(BackupScene):
     NODES = 3

@@ -39,6 +39,7 @@ bool RetentionCouldDelete(const std::string& setting, int64_t limit, const backu
 std::string WhyFullBackup(const backup::v1::Topic& base, const LiveTopic& live) {
   if (base.partitions_size() > live.topic.partition_count) return "it has fewer partitions than in the previous backup";
   for (int index = 0; index < base.partitions_size(); ++index) {
+    if (live.topic.skipped_partitions.contains(index)) continue;
     const backup::v1::Partition& before = base.partitions(index);
     const auto i = static_cast<size_t>(index);
     const std::string partition = "partition " + std::to_string(index);
@@ -64,7 +65,7 @@ backup::v1::Topic StartTopicBackup(const backup::v1::Topic* base, const LiveTopi
     partition->set_end_offset(log_start);
     partition->set_read_since_ms(live.read_since_ms[i]);
     partition->set_recovery_time_ms(live.recovery_time_ms[i]);
-    if (base == nullptr) continue;
+    if (base == nullptr || live.topic.skipped_partitions.contains(index)) continue;
     const backup::v1::Partition& before =
         index < base->partitions_size() ? base->partitions(index) : backup::v1::Partition::default_instance();
     if (before.end_offset() < log_start) *topic.add_holes() = TrimmedBackupHole(index, before.end_offset(), log_start, now_ms);
@@ -82,6 +83,17 @@ backup::v1::Topic StartTopicBackup(const backup::v1::Topic* base, const LiveTopi
     }
   }
   return topic;
+}
+
+void KeepBackupPartition(const backup::v1::Topic& base, int32_t index, uint32_t first_file, backup::v1::Topic* topic) {
+  backup::v1::Partition& partition = *topic->mutable_partitions(index) = base.partitions(index);
+  for (BlockRef& block : *partition.mutable_blocks()) block.set_file(first_file + block.file());
+  const auto is_in_partition = [index](const v1::CopyHole& hole) { return hole.partition() == index; };
+  auto& holes = *topic->mutable_holes();
+  holes.erase(std::remove_if(holes.begin(), holes.end(), is_in_partition), holes.end());
+  for (const v1::CopyHole& hole : base.holes()) {
+    if (is_in_partition(hole)) *holes.Add() = hole;
+  }
 }
 
 v1::CopyHole TrimmedBackupHole(int32_t partition, int64_t first_offset, int64_t end_offset, int64_t now_ms) {

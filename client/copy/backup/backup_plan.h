@@ -23,8 +23,11 @@ struct LiveTopic {
 std::string WhyFullBackup(const backup::v1::Topic& base, const LiveTopic& live);
 
 // The topic's entry before any record is copied: each partition ends where copying starts. It has the blocks of `base`, with their file
-// indexes, and a hole for what retention has deleted since. `base` may be null.
+// indexes, and a hole for what retention has deleted since. `base` may be null. Skipped partitions are empty.
 backup::v1::Topic StartTopicBackup(const backup::v1::Topic* base, const LiveTopic& live, int64_t now_ms);
+
+// Replaces a partition of `topic`, and its holes, with those of `base`, whose files are in the new manifest from `first_file` on.
+void KeepBackupPartition(const backup::v1::Topic& base, int32_t index, uint32_t first_file, backup::v1::Topic* topic);
 
 v1::CopyHole TrimmedBackupHole(int32_t partition, int64_t first_offset, int64_t end_offset, int64_t now_ms);
 

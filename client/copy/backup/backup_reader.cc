@@ -80,6 +80,7 @@ class BackupReader final : public Reader {
 
 void TruncateBackupPartition(int64_t end_offset, backup::v1::Partition* partition) {
   partition->set_end_offset(std::max(end_offset, partition->start_offset()));
+  partition->clear_unavailable();  // the records that it lacks are later still
   const bool empty = partition->end_offset() == partition->start_offset();
   while (!partition->blocks().empty() && (empty || partition->blocks().rbegin()->first_offset() >= partition->end_offset())) {
     partition->mutable_blocks()->RemoveLast();

@@ -18,6 +18,11 @@ Error ConfirmPruned(ObjectStore& store, const std::string& name) {
 
 }  // namespace
 
+std::string DescribeUnavailable(const UnavailablePartition& unavailable) {
+  return "partition " + unavailable.topic + "/" + std::to_string(unavailable.partition) + " had no leader, so its records from offset " +
+         std::to_string(unavailable.end_offset) + " on are missing";
+}
+
 BackupSummary SummarizeBackup(const Manifest& manifest) {
   BackupSummary summary{.id = manifest.id(),
                         .cluster_id = manifest.cluster_id(),
@@ -33,7 +38,10 @@ BackupSummary SummarizeBackup(const Manifest& manifest) {
     summary.topics.push_back({.name = topic.name(), .id = topic.topic_id()});
     for (const v1::CopyHole& hole : topic.copy_holes()) summary.holes.push_back({.topic = topic.name(), .hole = hole});
     for (const v1::CopyHole& hole : topic.holes()) summary.holes.push_back({.topic = topic.name(), .hole = hole});
-    for (const backup::v1::Partition& partition : topic.partitions()) {
+    for (int32_t index = 0; index < topic.partitions_size(); ++index) {
+      const backup::v1::Partition& partition = topic.partitions(index);
+      if (partition.unavailable())
+        summary.unavailable.push_back({.topic = topic.name(), .partition = index, .end_offset = partition.end_offset()});
       for (const BlockRef& block : partition.blocks()) summary.record_count += block.record_count();
     }
   }

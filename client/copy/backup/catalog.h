@@ -16,6 +16,15 @@ struct BackupHole {
   v1::CopyHole hole;
 };
 
+// A partition that had no leader during a backup.
+struct UnavailablePartition {
+  std::string topic;
+  int32_t partition = 0;
+  int64_t end_offset = 0;  // the backup may lack records from here on
+};
+// "partition orders/2 had no leader, so its records from offset 40 on are missing"
+std::string DescribeUnavailable(const UnavailablePartition& unavailable);
+
 // A manifest without its lists of blocks, which can be large.
 struct BackupSummary {
   std::string id;
@@ -29,6 +38,7 @@ struct BackupSummary {
   uint64_t added_bytes = 0;  // of those that it wrote
   bool has_access = false;
   std::vector<BackupHole> holes = {};
+  std::vector<UnavailablePartition> unavailable = {};  // with any, the backup is incomplete
 };
 BackupSummary SummarizeBackup(const Manifest& manifest);
 

@@ -62,10 +62,11 @@ class BackupCreator {
 
   Result<BackupSummary> Run() {
     // The order matters. A worker's outputs precede its committed offset, so they are below the high watermarks that are read later.
-    for (const auto step : {&BackupCreator::Begin, &BackupCreator::AwaitPendingOffsets, &BackupCreator::ReadGroupOffsets,
-                            &BackupCreator::ReadQueues, &BackupCreator::WriteKeys, &BackupCreator::WriteAccess,
-                            &BackupCreator::ReadEndOffsets, &BackupCreator::WriteQueues, &BackupCreator::ContinueEarlierBackups,
-                            &BackupCreator::CopyRecords, &BackupCreator::CheckRecoveries, &BackupCreator::WriteManifest}) {
+    for (const auto step :
+         {&BackupCreator::Begin, &BackupCreator::AwaitPendingOffsets, &BackupCreator::ReadGroupOffsets, &BackupCreator::ReadQueues,
+          &BackupCreator::WriteKeys, &BackupCreator::WriteAccess, &BackupCreator::ReadEndOffsets, &BackupCreator::WriteQueues,
+          &BackupCreator::ContinueEarlierBackups, &BackupCreator::CopyRecords, &BackupCreator::KeepUnavailablePartitions,
+          &BackupCreator::CheckRecoveries, &BackupCreator::WriteManifest}) {
       if (Error error = (this->*step)(); !error.ok()) return error;
     }
     return SummarizeBackup(manifest_);
@@ -110,10 +111,40 @@ class BackupCreator {
   }
 
   Error AwaitPendingOffsets() {
-    return AwaitCommitMarkers(options_.list_committing, clock_, options_.limits.wait, [this](Duration pause) {
+    Error error = AwaitCommitMarkers(options_.list_committing, clock_, options_.limits.wait, [this](Duration pause) {
       std::this_thread::sleep_for(pause);
       return KeepGoing();
     });
+    if (error.reason() != "OPEN_TRANSACTIONS" || !FindMoreLeaderless()) return error;
+    // No marker reaches a leaderless partition. The backup is incomplete anyway, and older offsets only repeat work.
+    const Result<std::vector<TopicKey>> keys = ListTopicKeys(options_.topics);
+    if (!keys.ok() || std::ranges::none_of(*keys, [this](const TopicKey& key) { return leaderless_.contains(key.id); })) return error;
+    observer_.on_notice("warning: " + std::string(error.message()));
+    return {};
+  }
+
+  // A partition stays skipped if it gets a leader again. So one timeout serves all topics.
+  bool FindMoreLeaderless() {
+    const Result<LeaderlessPartitions> listed = options_.list_leaderless();
+    if (!listed.ok()) return false;
+    const LeaderlessPartitions before = leaderless_;
+    for (const auto& [id, partitions] : *listed) leaderless_[id].insert(partitions.begin(), partitions.end());
+    return leaderless_ != before;
+  }
+
+  void SkipLeaderless(TopicBackup& topic) const {
+    SourceTopic& source = topic.live.topic;
+    const auto found = leaderless_.find(source.key.id);
+    if (found != leaderless_.end()) source.skipped_partitions = {found->second.begin(), found->second.lower_bound(source.partition_count)};
+  }
+
+  // Repeats `step` after a timeout, if it can skip more partitions then.
+  Error WithoutLeaderless(Error (BackupCreator::*step)(TopicBackup&), TopicBackup& topic) {
+    while (true) {
+      const Error error = (this->*step)(topic);
+      const bool timed_out = error.code() == client::ErrorCode::kUnavailable || error.code() == client::ErrorCode::kDeadlineExceeded;
+      if (!timed_out || !FindMoreLeaderless()) return ForgiveDeletion(topic, error);
+    }
   }
 
   Error ReadGroupOffsets() {
@@ -219,13 +250,14 @@ class BackupCreator {
     for (const SourceTopic& found : *listed) {
       TopicBackup& topic = topics_[found.key];
       topic.live.topic = found;
-      if (Error error = ForgiveDeletion(topic, StartInFull(topic)); !error.ok()) return error;
+      if (Error error = WithoutLeaderless(&BackupCreator::StartInFull, topic); !error.ok()) return error;
       if (Error error = KeepGoing(); !error.ok()) return error;
     }
     return {};
   }
 
   Error StartInFull(TopicBackup& topic) {
+    SkipLeaderless(topic);
     LiveTopic& live = topic.live;
     Result<std::vector<PartitionOffsets>> offsets = source_.ListOffsets(live.topic);
     if (!offsets.ok()) return offsets.error();
@@ -309,8 +341,8 @@ class BackupCreator {
       if (Error error = CopyPass(); !error.ok()) return error;
       for (auto& [key, topic] : topics_) {
         if (topic.state != State::kCopying && topic.state != State::kRestart) continue;
-        const Error error = topic.state == State::kRestart ? StartInFull(topic) : ExtendOrFinish(topic);
-        if (Error unforgiven = ForgiveDeletion(topic, error); !unforgiven.ok()) return unforgiven;
+        const auto step = topic.state == State::kRestart ? &BackupCreator::StartInFull : &BackupCreator::ExtendOrFinish;
+        if (Error error = WithoutLeaderless(step, topic); !error.ok()) return error;
       }
     }
     return files_.Finish();
@@ -326,6 +358,7 @@ class BackupCreator {
       for (int32_t index = 0; index < topic.entry.partitions_size(); ++index) {
         backup::v1::Partition* partition = topic.entry.mutable_partitions(index);
         topic.pass_first_offsets.push_back(partition->end_offset());
+        if (topic.live.topic.skipped_partitions.contains(index)) continue;
         writer.AddPartition(key, index, partition);
         runner.Start({.from = {.topic = key, .partition = index, .read_since_ms = partition->read_since_ms()},
                       .to = {.topic = key, .partition = index},
@@ -337,6 +370,7 @@ class BackupCreator {
     while (!runner.done()) {
       if (Error error = KeepGoing(); !error.ok()) return error;
       const Result<std::optional<JobRunner::Stopped>> stopped = runner.Run();
+      if (!stopped.ok() && RemoveLeaderlessJobs(runner)) continue;
       if (!stopped.ok()) {
         return BackupError(stopped.error().code(), stopped.error().reason(),
                            std::string(stopped.error().message()) + "\na backup waits for open transactions: `flotilla transaction list`");
@@ -347,6 +381,15 @@ class BackupCreator {
     return writer.Flush();
   }
 
+  bool RemoveLeaderlessJobs(JobRunner& runner) {
+    FindMoreLeaderless();
+    return runner.RemoveIf([this](const ReadFrom& from) {
+      const bool leaderless = leaderless_.contains(from.topic.id) && leaderless_.at(from.topic.id).contains(from.partition);
+      if (leaderless) topics_.at(from.topic).live.topic.skipped_partitions.insert(from.partition);
+      return leaderless;
+    });
+  }
+
   Error HandleStop(JobRunner& runner, const JobRunner::Stopped& stopped) {
     const TopicKey& key = stopped.job.from.topic;
     TopicBackup& topic = topics_.at(key);
@@ -355,7 +398,7 @@ class BackupCreator {
       SkipTrimmed(runner, topic, stopped.job, hole.end_offset());
       return {};
     }
-    runner.RemoveTopic(key);
+    runner.RemoveIf([&key](const ReadFrom& from) { return from.topic == key; });
     if (stopped.progress.state == JobState::kFailed) return ForgiveDeletion(topic, stopped.progress.error);
     const std::string why = hole.kind() == v1::COPY_HOLE_KIND_MISSED_TOMBSTONES ? "compaction removed tombstones before they were backed up"
                                                                                 : "it no longer has records that were backed up";
@@ -386,6 +429,7 @@ class BackupCreator {
   Error ExtendOrFinish(TopicBackup& topic) {
     topic.state = State::kDone;
     if (!BackupTopicHasPolicy(topic.entry, "compact") || ++topic.extensions > kBackupExtensionsMax) return {};
+    SkipLeaderless(topic);
     const Result<std::vector<PartitionOffsets>> offsets = source_.ListOffsets(topic.live.topic);
     if (!offsets.ok()) return offsets.error();
     for (size_t i = 0; i < topic.pass_stop_offsets.size(); ++i) {
@@ -396,6 +440,40 @@ class BackupCreator {
       topic.state = State::kCopying;
     }
     return {};
+  }
+
+  // Each gets what the newest backup with all its files has of it, unless this backup has copied further.
+  Error KeepUnavailablePartitions() {
+    std::map<TopicKey, std::set<int32_t>> undecided;
+    for (const auto& [key, topic] : topics_) {
+      if (!topic.live.topic.skipped_partitions.empty()) undecided[key] = topic.live.topic.skipped_partitions;
+    }
+    if (undecided.empty()) return {};
+    const Result<DataFileSizes> sizes = ListDataFiles(store_);
+    if (!sizes.ok()) return sizes.error();
+    const auto is_undecided = [&undecided](const TopicKey& key) { return undecided.contains(key) && !undecided.at(key).empty(); };
+    for (auto summary = earlier_.rbegin(); summary != earlier_.rend(); ++summary) {
+      if (std::ranges::none_of(summary->topics, is_undecided)) continue;
+      const Result<Manifest> earlier = ReadManifest(store_, summary->id);
+      if (!earlier.ok()) return earlier.error();
+      const auto first_file = static_cast<uint32_t>(manifest_.files_size());
+      manifest_.mutable_files()->MergeFrom(earlier->files());
+      for (const backup::v1::Topic& base : earlier->topics()) {
+        const TopicKey key{.name = base.name(), .id = base.topic_id()};
+        std::erase_if(undecided[key], [&](int32_t index) { return KeepPartition(topics_.at(key), base, index, first_file, *sizes); });
+      }
+    }
+    return {};
+  }
+
+  // False: an older backup may serve.
+  bool KeepPartition(TopicBackup& topic, const backup::v1::Topic& base, int32_t index, uint32_t first_file, const DataFileSizes& sizes) {
+    if (index >= base.partitions_size() || base.partitions(index).end_offset() < topic.entry.partitions(index).end_offset()) return true;
+    for (const BlockRef& block : base.partitions(index).blocks()) {
+      if (!CheckDataFileListed(sizes, manifest_.files(static_cast<int>(first_file + block.file()))).ok()) return false;
+    }
+    KeepBackupPartition(base, index, first_file, &topic.entry);
+    return true;
   }
 
   Error CheckRecoveries() {
@@ -413,6 +491,7 @@ class BackupCreator {
     for (auto& [key, topic] : topics_) {
       if (topic.state == State::kDeleted) continue;
       for (const backup::v1::CommittedOffset& offset : group_offsets_[key]) *topic.entry.add_offsets() = offset;
+      for (const int32_t index : topic.live.topic.skipped_partitions) topic.entry.mutable_partitions(index)->set_unavailable(true);
       *manifest_.add_topics() = std::move(topic.entry);
     }
     DropUnusedBlocks(&manifest_);
@@ -440,6 +519,7 @@ class BackupCreator {
   DataFileWriter files_;
   std::vector<BackupSummary> earlier_;
   RecoveryTimes recoveries_;
+  LeaderlessPartitions leaderless_;
   std::map<TopicKey, std::vector<backup::v1::CommittedOffset>> group_offsets_;
   std::vector<TopicKey> first_listed_;
   QueueStates queues_;

@@ -3,6 +3,7 @@
 
 #include <functional>
 #include <map>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -16,6 +17,9 @@ namespace flotilla::copy {
 // The time of each partition's last unsafe recovery, by topic id and partition. Partitions without one are left out.
 using RecoveryTimes = std::map<std::string, std::map<int32_t, int64_t>>;
 
+// The partitions without a leader, by topic id.
+using LeaderlessPartitions = std::map<std::string, std::set<int32_t>>;
+
 struct CreateBackupOptions {
   std::vector<std::string> topics = {};  // patterns; each must match a topic
   bool keys = true;
@@ -24,6 +28,8 @@ struct CreateBackupOptions {
   BackupLimits limits = {};
   std::function<Result<RecoveryTimes>()> list_recoveries = [] { return Result<RecoveryTimes>(RecoveryTimes()); };
   CommittingTransactions list_committing = [] { return Result<std::vector<int64_t>>(std::vector<int64_t>()); };
+  // Called after a timeout. The backup continues without these partitions, and is incomplete. By default it fails.
+  std::function<Result<LeaderlessPartitions>()> list_leaderless = [] { return Result<LeaderlessPartitions>(LeaderlessPartitions()); };
   size_t block_bytes = kBackupBlockBytes;
   size_t file_bytes = kBackupFileBytes;
 };

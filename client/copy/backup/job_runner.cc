@@ -31,10 +31,14 @@ void JobRunner::Start(const Job& job, int64_t end_offset) {
   jobs_.emplace(engine_.Start(job), Running{.job = job, .end_offset = end_offset});
 }
 
-void JobRunner::RemoveTopic(const TopicKey& from) {
+bool JobRunner::RemoveIf(const std::function<bool(const ReadFrom&)>& matches) {
+  const size_t before = jobs_.size();
   for (auto running = jobs_.begin(); running != jobs_.end();) {
-    running = running->second.job.from.topic == from ? Forget(running) : std::next(running);
+    running = matches(running->second.job.from) ? Forget(running) : std::next(running);
   }
+  if (jobs_.size() == before) return false;
+  advanced_ = clock_.Now();
+  return true;
 }
 
 Result<std::optional<JobRunner::Stopped>> JobRunner::Run() {

@@ -47,7 +47,8 @@ class JobRunner {
 
   // The job has a stop offset, and its sink is expected to end at `end_offset`.
   void Start(const Job& job, int64_t end_offset);
-  void RemoveTopic(const TopicKey& from);
+  // Returns whether it had such a job. Then the wait for progress starts again.
+  bool RemoveIf(const std::function<bool(const ReadFrom&)>& matches);
   bool done() const { return jobs_.empty(); }
 
   // Copies for a few milliseconds. Forgets the jobs that are done, and returns and forgets one that has stopped.

@@ -31,6 +31,7 @@ Result<std::vector<std::string>> FindUnusableBackups(ObjectStore& store, const s
     for (const backup::v1::File& file : manifest->files()) {
       if (reason.empty()) reason = CheckDataFileListed(*sizes, file).message();
     }
+    if (!summary.unavailable.empty()) reason = DescribeUnavailable(summary.unavailable.front());
   }
   return reasons;
 }
@@ -54,7 +55,8 @@ Result<PrunePlan> PlanPruneOf(ObjectStore& store, size_t keep, const std::functi
     if (usable) --newer_usable;
     const bool pruned = expired(summary) && newer_usable >= keep;
     if (pruned) plan.backups.push_back(summary.id);
-    if (!pruned && !usable) plan.unusable.push_back("backup " + summary.id + " does not count, because " + (*unusable)[i]);
+    const bool superseded = !summary.unavailable.empty() && newer_usable > 0;
+    if (!pruned && !usable && !superseded) plan.unusable.push_back("backup " + summary.id + " does not count, because " + (*unusable)[i]);
     finished.insert(summary.id);
     for (const backup::v1::File& file : manifest->files()) (pruned ? released : needed).insert(DataFileName(file));
   }

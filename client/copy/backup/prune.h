@@ -16,8 +16,8 @@ namespace flotilla::copy {
 inline constexpr int64_t kUnfinishedBackupGraceMs = int64_t{7} * 24 * 60 * 60 * 1000;
 
 struct PruneRule {
-  // Keeps the newest so many usable backups, at least 1, and all newer ones. A backup is not usable if a file of it is missing, or if it
-  // has no topic while an earlier one has.
+  // Keeps the newest so many usable backups, at least 1, and all newer ones. A backup is not usable if a file of it is missing, if it
+  // is incomplete, or if it has no topic while an earlier one has.
   size_t keep = 1;
   // Also keeps those that started at this time or later.
   std::optional<int64_t> keep_since_ms = {};
@@ -28,7 +28,7 @@ struct PrunePlan {
   std::vector<std::string> files;    // other than manifests
   uint64_t size_bytes = 0;           // of `files`
   size_t kept_backups = 0;
-  // For people: the kept backups that cannot be restored, and so do not count.
+  // For people: the kept backups that are not usable, and so do not count. An incomplete one only if no newer one is usable.
   std::vector<std::string> unusable = {};
 };
 

@@ -124,7 +124,9 @@ class BackupRestorer {
     }
     DropUnusedBlocks(&manifest_);
     if (options_.until_time_ms != 0) WarnOfEmptyTopics();
-    report_.holes = SummarizeBackup(manifest_).holes;
+    BackupSummary selected = SummarizeBackup(manifest_);
+    report_.holes = std::move(selected.holes);
+    report_.unavailable = std::move(selected.unavailable);
     return {};
   }
 

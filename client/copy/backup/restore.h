@@ -16,7 +16,7 @@ namespace flotilla::copy {
 
 struct RestoreOptions {
   // Default: that of an unfinished restore. Else, among the backups that have the topics, the oldest that started after `until_time_ms`,
-  // or the newest.
+  // a complete one first, or the newest.
   std::string backup_id = {};
   std::vector<std::string> topics = {};  // patterns; each must match. Keys are restored only if there is none.
   int64_t until_time_ms = 0;             // 0: to the backup's end
@@ -40,6 +40,7 @@ struct RestoreReport {
   std::string backup_id;
   std::vector<RestoredTopic> topics = {};
   std::vector<BackupHole> holes = {};
+  std::vector<UnavailablePartition> unavailable = {};  // with any, the restore is incomplete
   std::vector<std::string> groups = {};
   std::vector<std::string> queues = {};
   int64_t keys_restored = 0;

@@ -54,8 +54,12 @@ Result<std::string> ChooseBackup(ObjectStore& store, const RestoreOptions& optio
   if (catalog->backups.empty()) return BackupNotFound("this place has no backup");
   if (candidates.empty())
     return BackupNotFound("no backup has a topic for each pattern of --topics; `flotilla backup list -o wide` shows the topics");
-  for (const BackupSummary* summary : candidates) {
-    if (options.until_time_ms != 0 && summary->start_time_ms >= options.until_time_ms) return summary->id;
+  const auto is_selected = [&options](const UnavailablePartition& one) { return MatchesAny(options.topics, one.topic); };
+  for (const bool complete_only : {true, false}) {
+    for (const BackupSummary* summary : candidates) {
+      if (complete_only && std::ranges::any_of(summary->unavailable, is_selected)) continue;
+      if (options.until_time_ms != 0 && summary->start_time_ms >= options.until_time_ms) return summary->id;
+    }
   }
   return candidates.back()->id;
 }

@@ -32,6 +32,7 @@ struct BackedUpLog {
   int64_t read_since_ms = 0;
   int64_t forgotten_end = 0;  // an older reader below this offset has missed tombstones
   bool open_transaction = false;
+  bool leaderless = false;
   int64_t first_append_time_ms = 1000;
 
   void Append(const std::vector<std::string>& added) {
@@ -113,7 +114,7 @@ class BackedUpCluster final : public Source {
         event->hole->set_end_offset(log.start);
       } else if (from.read_since_ms != 0 && from.read_since_ms < log.read_since_ms && offset < log.forgotten_end) {
         event->hole.emplace().set_kind(v1::COPY_HOLE_KIND_MISSED_TOMBSTONES);
-      } else if (offset < log.end && !log.open_transaction) {
+      } else if (offset < log.end && !log.open_transaction && !log.leaderless) {
         event->chunk = Chunk{.first_offset = offset, .end_offset = offset + 1};
         if (!log.values.contains(offset)) return;
         const std::string& value = log.values.at(offset);

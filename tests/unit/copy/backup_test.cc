@@ -242,6 +242,72 @@ TEST_F(BackupTest, APartitionWithoutProgressFailsTheBackupAndLeavesNoManifest) {
   EXPECT_THAT(Files(kManifestFolder), IsEmpty());
 }
 
+class LeaderlessBackupTest : public BackupTest {
+ protected:
+  LeaderlessBackupTest() {
+    orders.id = "orders-id";
+    options.list_leaderless = [this] { return orders.leaderless ? LeaderlessPartitions{{orders.id, {0}}} : LeaderlessPartitions(); };
+    orders.Append({"a", "b"});
+  }
+};
+
+TEST_F(LeaderlessBackupTest, ThePartitionKeepsWhatThePreviousBackupHadAndTheNextBackupContinuesThere) {
+  Backup();
+  orders.Append({"c"});
+  cluster.logs["quiet"].Append({"p"});
+  orders.leaderless = true;
+  for (const bool full : {false, true, false}) {
+    options.full = full;
+    const BackupSummary incomplete = Backup();
+    ASSERT_THAT(incomplete.unavailable, SizeIs(1));
+    EXPECT_THAT(DescribeUnavailable(incomplete.unavailable[0]), HasSubstr("orders/0 had no leader, so its records from offset 2 on"));
+    EXPECT_EQ(Values(incomplete), (BackupValues{{0, "a"}, {1, "b"}}));
+    EXPECT_EQ(incomplete.record_count, 3);
+  }
+  orders.leaderless = false;
+  const BackupSummary complete = Backup();
+  EXPECT_THAT(complete.unavailable, IsEmpty());
+  EXPECT_EQ(Values(complete), orders.values);
+  EXPECT_EQ(notices, "");
+}
+
+TEST_F(LeaderlessBackupTest, APartitionThatLosesItsLeaderDuringTheBackupKeepsWhatWasCopied) {
+  cluster.before_read = [this](int64_t offset) { orders.leaderless = orders.leaderless || offset == 1; };
+  options.limits.wait = std::chrono::milliseconds(1);
+  const BackupSummary incomplete = Backup();
+  EXPECT_THAT(incomplete.unavailable, SizeIs(1));
+  EXPECT_EQ(Values(incomplete), (BackupValues{{0, "a"}}));
+}
+
+TEST_F(LeaderlessBackupTest, ATransactionThatCannotWriteItsMarkerThereDoesNotFailTheBackup) {
+  options.list_committing = [] { return std::vector<int64_t>{7}; };
+  options.limits.wait = std::chrono::milliseconds(1);
+  EXPECT_EQ(TryBackup().error().reason(), "OPEN_TRANSACTIONS");
+  orders.leaderless = true;
+  EXPECT_THAT(Backup().unavailable, SizeIs(1));
+}
+
+TEST_F(LeaderlessBackupTest, PruneKeepsTheLastCompleteBackup) {
+  const std::string complete = Backup().id;
+  orders.leaderless = true;
+  const std::string incomplete = Backup().id;
+  EXPECT_THAT(Prune({.keep = 1}).unusable, ElementsAre(HasSubstr("orders/0 had no leader")));
+  orders.leaderless = false;
+  Backup();
+  EXPECT_THAT(Prune({.keep = 2}).unusable, IsEmpty());
+  EXPECT_THAT(Prune({.keep = 1}).backups, ElementsAre(complete, incomplete));
+}
+
+TEST_F(LeaderlessBackupTest, ARestoreUpToATimePrefersACompleteBackup) {
+  const auto chosen = [this] { return *ChooseBackup(*store, {.until_time_ms = 1}, [](const BackupSummary&) { return false; }); };
+  orders.leaderless = true;
+  const std::string incomplete = Backup().id;
+  EXPECT_EQ(chosen(), incomplete);
+  orders.leaderless = false;
+  const std::string complete = Backup().id;
+  EXPECT_EQ(chosen(), complete);
+}
+
 TEST_F(BackupTest, AStoreThatCannotBeWrittenFailsTheBackup) {
   orders.Append({"a"});
   ASSERT_TRUE(store->Put("data", Bytes::Static("a file in place of the folder")).ok());
