@@ -181,11 +181,14 @@ func (l *Lock) queue(ctx context.Context, tryOnce bool, ask askFunc) error {
 	return nil
 }
 
+// The rest of the TTL must outlast an election and a call to the failed node.
+const renewalsPerTTL = 6
+
 // A renewal's timeout is a fifth of the TTL, so a longer TTL tolerates a slower cluster.
 func (l *Lock) keep(openedAt time.Time) {
 	defer l.end(ErrLockLost)
 	request := &flotillav1.KeepAliveRequest{Path: l.name, Session: l.session}
-	due := openedAt.Add(l.ttl / 3)
+	due := openedAt.Add(l.ttl / renewalsPerTTL)
 	for sleep(l.ctx, min(time.Until(due), l.validFor())) && l.Held() {
 		sentAt := time.Now()
 		ctx, cancel := context.WithTimeout(l.ctx, min(l.ttl/5, l.validFor()))
@@ -197,7 +200,7 @@ func (l *Lock) keep(openedAt time.Time) {
 		case err != nil:
 			due = time.Now().Add(max(pauseMin, errorFrom(err, nil).RetryAfter))
 		default:
-			due = sentAt.Add(l.ttl / 3)
+			due = sentAt.Add(l.ttl / renewalsPerTTL)
 			l.mu.Lock()
 			l.renewedAt = sentAt
 			l.mu.Unlock()

@@ -8,6 +8,9 @@ import { FlotillaError, GeneratorError, invalid } from "./errors";
 import type { LockResponse, OpenSessionResponse } from "./generated";
 import { atMost } from "./waiting";
 
+// The rest of the TTL must outlast an election and a call to the failed node.
+const RENEWALS_PER_TTL = 6;
+
 export interface ElectOptions {
   /** How long the lock outlives a holder that died, milliseconds. 5,000 to 60,000. Default: 10,000. */
   ttlMs?: number;
@@ -146,7 +149,7 @@ class Session implements HeldLock {
   // A renewal's timeout is a fifth of the TTL, so a longer TTL tolerates a slower cluster.
   private async keep(): Promise<void> {
     const { signal } = this.closing;
-    let due = this.renewedAt + this.ttlMs / 3;
+    let due = this.renewedAt + this.ttlMs / RENEWALS_PER_TTL;
     while (this.held) {
       try {
         await sleep(Math.max(0, Math.min(due - performance.now(), this.validMs())), undefined, { signal });
@@ -155,7 +158,7 @@ class Session implements HeldLock {
         const timeoutMs = Math.min(this.ttlMs / 5, this.validMs());
         await this.call("keepAlive", { path: this.name, session: this.#id }, { timeoutMs, signal });
         if (this.held) this.renewedAt = sentAt; // an answer that comes late revives nothing
-        due = sentAt + this.ttlMs / 3;
+        due = sentAt + this.ttlMs / RENEWALS_PER_TTL;
       } catch (error) {
         if (!(error instanceof FlotillaError) || error.reason === "SESSION_NOT_FOUND" || error.reason === "CLOSED") break;
         due = performance.now() + Math.max(PAUSE_MS, error.retryAfterMs);

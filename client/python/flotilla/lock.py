@@ -19,6 +19,8 @@ PAUSE_S = 0.05
 RELEASE_S = 5.0
 # Of the TTL, from the sending of a renewal. The rest is for clocks that drift, and for the holder to stop.
 VALID_SHARE = 0.9
+# The rest of the TTL must outlast an election and a call to the failed node.
+RENEWALS_PER_TTL = 6
 
 
 class _Session:
@@ -65,7 +67,7 @@ class _Session:
     def _keep(self) -> None:
         """A renewal's timeout is a fifth of the TTL, so a longer TTL tolerates a slower cluster."""
         request = coordination_pb2.KeepAliveRequest(path=self._path, session=self.id)
-        due = self._renewed_at + self._ttl / 3
+        due = self._renewed_at + self._ttl / RENEWALS_PER_TTL
         while not self._closed.wait(min(due - time.monotonic(), self._left())) and (left := self._left()):
             sent_at = time.monotonic()
             try:
@@ -76,7 +78,7 @@ class _Session:
                 due = time.monotonic() + max(PAUSE_S, error.retry_after)
                 continue
             if self.valid:  # an answer that comes late revives nothing
-                self._renewed_at, due = sent_at, sent_at + self._ttl / 3
+                self._renewed_at, due = sent_at, sent_at + self._ttl / RENEWALS_PER_TTL
         self._renewed_at = -math.inf
         if not self._closed.is_set():
             self._on_lost(self)

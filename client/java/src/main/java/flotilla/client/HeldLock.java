@@ -178,8 +178,9 @@ public final class HeldLock implements AutoCloseable {
     long pauseMs = 0;
     while (isHeld()) {
       try {
-        // A renewal is due when two thirds of the validity are left.
-        Brokers.sleep(Math.min(validMs(), Math.max(pauseMs, validMs() - ttl.toMillis() * 6 / 10)));
+        // A renewal is due every sixth of the TTL. The rest must outlast an election and a call to the failed node.
+        long ttlMs = ttl.toMillis();
+        Brokers.sleep(Math.min(validMs(), Math.max(pauseMs, validMs() - ttlMs * 9 / 10 + ttlMs / 6)));
         Deadline renewed = validityFromNow();
         Duration limit = Duration.ofMillis(Math.min(ttl.toMillis() / 5, validMs()));
         brokers.call(CoordinationServiceGrpc.getKeepAliveMethod(), request, Attempts.within(limit));
