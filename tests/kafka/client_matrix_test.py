@@ -3,6 +3,7 @@
 A driver in drivers/ reads commands about partition 0 of one topic. `produce VALUE` prints `acknowledged`. `consume` prints the offset of
 the next record. The driver of KafkaJS also has `commit VALUE` and `abort VALUE`, which produce in a transaction.
 """
+import json
 import queue
 import shutil
 import subprocess
@@ -11,6 +12,7 @@ import threading
 
 from engine_scene import HERE, EngineScene, main
 
+from confluent_kafka.admin import NewTopic
 from calls import TIMEOUT_S
 from flotilla.v1 import produce_pb2
 from nodes import PATIENCE_S, spawn, wait_until
@@ -23,12 +25,12 @@ class Driver:
         threading.Thread(target=self._read, daemon=True).start()
 
     def produce(self, value, command="produce"):
-        assert self._run(f"{command} {value}") == "acknowledged"
+        assert self.run(f"{command} {value}") == "acknowledged"
 
     def consume(self, count):
-        return [int(self._run("consume")) for _ in range(count)]
+        return [int(self.run("consume")) for _ in range(count)]
 
-    def _run(self, command):
+    def run(self, command):
         print(command, file=self._process.stdin, flush=True)
         try:
             line = self._lines.get(timeout=2 * PATIENCE_S)
@@ -94,11 +96,15 @@ class ClientScenes:
         self.assertEqual(self.start_driver().consume(len(surviving)), surviving)
 
 
+def python_with(folder, *packages):
+    subprocess.run([sys.executable, "-m", "pip", "install", "--quiet", "--target", folder, *packages], check=True)
+    return ["env", f"PYTHONPATH={folder}", sys.executable]
+
+
 class PythonScenes(ClientScenes):
     @classmethod
     def install(cls):
-        subprocess.run([sys.executable, "-m", "pip", "install", "--quiet", "--target", cls.folder, cls.PACKAGE], check=True)
-        return ["env", f"PYTHONPATH={cls.folder}", sys.executable, HERE / "drivers/driver.py", cls.MODULE]
+        return [*python_with(cls.folder, cls.PACKAGE), HERE / "drivers/driver.py", cls.MODULE]
 
 
 class AiokafkaTest(PythonScenes, EngineScene):
@@ -115,6 +121,24 @@ class KafkaPythonWithApiVersionTest(PythonScenes, EngineScene):
 
 class ConfluentKafkaTest(PythonScenes, EngineScene):
     PACKAGE, MODULE = "confluent-kafka==2.5.3", "confluent_kafka"
+
+
+class FaustTest(EngineScene):
+    def test_it_recovers_a_table_whose_changelog_ends_in_an_expired_tombstone(self):
+        self.create_topic()
+        changelog, admin = f"{self.topic}-counts-changelog", self.admin()
+        config = {"cleanup.policy": "compact", "delete.retention.ms": "1000", "max.compaction.lag.ms": "1000"}
+        admin.create_topics([NewTopic(changelog, 1, self.NODES, config=config)])[changelog].result(PATIENCE_S)
+        records = [{"key": b'"a"', "value": b"1"}, {"key": b'"b"', "value": b"2"}, {"key": b'"b"'}, {"key": b'"c"'}]
+        batch = {"records": {"records": records}}
+        request = produce_pb2.ProduceRequest(topic={"name": changelog}, items=[{"partition": 0, "batch": batch}])
+        self.assert_written(self.client.produce.Produce(request, timeout=TIMEOUT_S).results[0])
+        wait_until("tombstones have expired", lambda: 2 not in [offset for offset, _ in self.client.read(changelog)[0]], 4 * PATIENCE_S)
+        command = [*python_with(self.folder, "faust-streaming==0.15.3", "aiokafka==0.12.0"), HERE / "drivers/faust_table.py",
+                   self.client_config()["bootstrap.servers"], self.topic]
+        process = self.enterContext(spawn(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, cwd=self.folder))
+        self.addCleanup(process.kill)
+        self.assertEqual(json.loads(Driver(process).run("print")), {"a": 1})
 
 
 class KafkaGoTest(ClientScenes, EngineScene):

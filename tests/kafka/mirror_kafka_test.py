@@ -178,14 +178,15 @@ class MirrorFromKafkaTest(EngineScene):
         said(self.mirror("verify", "--topics", "fields.*"))
 
     def test_old_records_that_kafka_serves_get_a_whole_retention_period_and_a_compaction_lag_is_kept(self):
-        self.kafka.create_topic("old", config={"cleanup.policy": "compact,delete", "min.compaction.lag.ms": "86400000"})
+        lag_ms = str(30 * 86_400_000)  # Kafka measures it by the records' timestamps
+        self.kafka.create_topic("old", config={"cleanup.policy": "compact,delete", "min.compaction.lag.ms": lag_ms})
         now_ms = int(time.time() * 1000)
         for days, producer in ((10, self.kafka_producer()), (0, self.kafka_producer())):
             produce(producer, "old", f"{days} days", key="same", timestamp=now_ms - days * 86_400_000)
             said(self.mirror("run", "--topics", "old", "--until-end"))
         self.assert_equal_copies("old")
         self.assertGreaterEqual(self.client.fetch("old").batches[0].append_timestamp_ms, now_ms - 3_600_000)
-        self.assertEqual(described(self.client, "old").config["compaction_lag_ms_min"], "86400000")
+        self.assertEqual(described(self.client, "old").config["compaction_lag_ms_min"], lag_ms)
 
     def test_a_header_name_with_a_nul_stops_its_partition(self):
         self.kafka.create_topic("nul")
