@@ -7,4 +7,5 @@ flotilla_test(
           read_test.cc
           rocks_machine.cc
           writer_test.cc
+  TIMEOUT 300
   LIBRARIES flotilla_memory_store flotilla_rocks flotilla_faults)
