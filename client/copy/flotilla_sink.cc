@@ -23,9 +23,21 @@ namespace {
 
 constexpr char kSinkProduceMethod[] = "/flotilla.v1.ProduceService/Produce";
 constexpr char kSinkUpdateConfigMethod[] = "/flotilla.v1.AdminService/UpdateConfig";
+constexpr char kSinkCreateTopicMethod[] = "/flotilla.v1.AdminService/CreateTopic";
 constexpr char kSinkGetKeyMethod[] = "/flotilla.v1.CoordinationService/Get";
 constexpr int32_t kSinkFeatureLevelMin = 7;
 constexpr int32_t kRevisionMinFeatureLevel = 9;
+
+v1::CreateTopicRequest CopyCreation(const SourceTopic& like, int32_t replication_factor, const v1::CopyInfo& info) {
+  v1::CreateTopicRequest request;
+  request.mutable_topic()->set_name(like.key.name);
+  request.set_partition_count(like.partition_count);
+  if (replication_factor != 0) request.set_replication_factor(replication_factor);
+  for (const auto& [name, value] : like.config) (*request.mutable_config())[name] = value;
+  *request.mutable_copy() = info;
+  request.set_request_id(client::NewRequestId());
+  return request;
+}
 
 class FlotillaSink final : public Sink {
  public:
@@ -46,16 +58,17 @@ class FlotillaSink final : public Sink {
   }
 
   Result<v1::Topic> CreateCopy(const SourceTopic& like, int32_t replication_factor, const v1::CopyInfo& info) override {
-    v1::CreateTopicRequest request;
-    request.mutable_topic()->set_name(like.key.name);
-    request.set_partition_count(like.partition_count);
-    if (replication_factor != 0) request.set_replication_factor(replication_factor);
-    for (const auto& [name, value] : like.config) (*request.mutable_config())[name] = value;
-    *request.mutable_copy() = info;
-    request.set_request_id(client::NewRequestId());
     v1::CreateTopicResponse response;
-    if (Error error = client_.Call("/flotilla.v1.AdminService/CreateTopic", request, &response); !error.ok()) return error;
+    if (Error error = client_.Call(kSinkCreateTopicMethod, CopyCreation(like, replication_factor, info), &response); !error.ok())
+      return error;
     return response.topic();
+  }
+
+  Error ValidateCopy(const SourceTopic& like, int32_t replication_factor, const v1::CopyInfo& info) override {
+    v1::CreateTopicRequest request = CopyCreation(like, replication_factor, info);
+    request.set_validate_only(true);
+    v1::CreateTopicResponse response;
+    return client_.Call(kSinkCreateTopicMethod, request, &response);
   }
 
   Result<v1::Topic> Follow(const v1::Topic& topic, const SourceTopic& like) override {

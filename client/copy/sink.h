@@ -25,6 +25,8 @@ class Sink {
   virtual Result<std::vector<v1::Topic>> ListTopics(const std::vector<std::string>& patterns) = 0;
   // Creates a copy with the name, partitions and settings of `like`. `replication_factor` 0: the cluster's default. TOPIC_EXISTS.
   virtual Result<v1::Topic> CreateCopy(const SourceTopic& like, int32_t replication_factor, const v1::CopyInfo& info) = 0;
+  // Returns the error that CreateCopy would, and creates nothing.
+  virtual Error ValidateCopy(const SourceTopic& like, int32_t replication_factor, const v1::CopyInfo& info) = 0;
   // Adds partitions up to those of `like`, and sets the settings that differ. It removes no partition.
   virtual Result<v1::Topic> Follow(const v1::Topic& topic, const SourceTopic& like) = 0;
   // Unsets those of these settings for which the topic would inherit the same value.

@@ -463,10 +463,17 @@ class AccessTest(MirrorScene):
         said(self.attempt(self.east, "acl grant --deny copier describe,read group:local"))
         said(self.attempt(self.east, "group delete deleted --yes"))
         self.forward("run --until-end")
+        self.assertIn("'typo' matches no group", self.forward("verify --groups typo", status=4).stderr)
+        self.forward("verify --groups hidden,mailer")
+        backup = ("--profile", "east", "backup", "create", str(self.folder / "saved"), "--topics", self.topic)
+        self.run_flotilla(*backup)
 
         for kind, name in (("group", "hidden"), ("queue", "mailer")):
             problem = f"{kind} {name} is no longer copied"
             said(self.attempt(self.east, f"acl grant --deny copier describe,read {kind}:{name}"))
+            self.assertIn(f"{kind} {name} is in the previous backup", self.run_flotilla(*backup, status=6).stderr)
+            if kind == "group":
+                self.assertIn("cannot compare group hidden", self.forward("verify", status=6).stderr)
             self.assertIn(problem, self.forward("status", status=9).stdout)
             self.assertIn("nothing was changed: " + problem, self.forward("promote --yes", status=6).stderr)
             self.assertIn(problem, self.forward("run --until-end", status=6).stderr)

@@ -10,6 +10,7 @@
 #include "client/copy/backup/backup_plan.h"
 #include "client/copy/backup/backup_writer.h"
 #include "client/copy/backup/errors.h"
+#include "client/copy/backup/restore_offsets.h"
 #include "client/copy/backup/store_lock.h"
 #include "client/copy/patterns.h"
 #include "client/copy/queue_state.h"
@@ -189,6 +190,35 @@ class BackupCreator {
     Result<QueueStates> states = source_.ExportQueues({}, first_listed_);
     if (!states.ok()) return states.error();
     queues_ = std::move(*states);
+    return earlier_.empty() || options_.full ? Error() : CheckNoConsumerIsHidden();
+  }
+
+  // As for topics. A damaged backup is reported when it is continued.
+  Error CheckNoConsumerIsHidden() {
+    const Result<Manifest> previous = ReadManifest(store_, earlier_.back().id);
+    if (!previous.ok()) return {};
+    std::set<std::string> groups;
+    CopiedQueueTopics topics;
+    for (const backup::v1::Topic& topic : previous->topics()) {
+      if (!MatchesAny(options_.topics, topic.name())) continue;
+      topics[topic.name()] = {};
+      for (const backup::v1::CommittedOffset& offset : topic.offsets()) groups.insert(offset.group());
+    }
+    for (const auto& [topic, offsets] : group_offsets_) {
+      for (const backup::v1::CommittedOffset& offset : offsets) groups.erase(offset.group());
+    }
+    const std::string advice = " is in the previous backup; restore the grant, or leave it out with --full";
+    for (const std::string& group : groups) {
+      const Error error = source_.CheckMayDescribeGroup(group);
+      if (error.code() == client::ErrorCode::kPermissionDenied) return error.Prefixed(std::string("group ").append(group).append(advice));
+    }
+    const Result<std::vector<SelectedQueue>> stored = ReadStoredQueues(store_, *previous, topics, options_.topics);
+    if (!stored.ok()) return {};
+    for (const SelectedQueue& queue : *stored) {
+      const std::string& name = queue.state.queue();
+      const Error error = std::ranges::count(queues_, name, &v1::QueueState::queue) == 0 ? source_.CheckMayDescribeQueue(name) : Error();
+      if (error.code() == client::ErrorCode::kPermissionDenied) return error.Prefixed(std::string("queue ").append(name).append(advice));
+    }
     return {};
   }
 

@@ -245,17 +245,25 @@ class BackupRestorer {
     return info;
   }
 
+  // A dry run only validates.
+  Error CreateCopy(TopicRestore& restore) {
+    if (restore.topic) return {};
+    const int32_t replicas = options_.replication_factor != 0 ? options_.replication_factor : restore.stored->replication_factor();
+    const SourceTopic like = RestoredTopicLike(restore, RetentionLimits(*restore.stored));
+    const auto failure = [&restore](const Error& error) {
+      return error.Prefixed("cannot create topic " + restore.name + (error.reason() == "NOT_ENOUGH_NODES" ? " (use --replicas)" : ""));
+    };
+    if (options_.dry_run) return failure(sink_.ValidateCopy(like, replicas, NewCopyInfo(*restore.stored)));
+    const Result<v1::Topic> created = sink_.CreateCopy(like, replicas, NewCopyInfo(*restore.stored));
+    if (!created.ok()) return failure(created.error());
+    restore.topic = *created;
+    return {};
+  }
+
   Error CreateCopies() {
     for (TopicRestore& restore : topics_) {
       if (Error error = observer_.CheckInterrupt(); !error.ok()) return error;
-      if (!restore.topic) {
-        const int32_t replicas = options_.replication_factor != 0 ? options_.replication_factor : restore.stored->replication_factor();
-        const SourceTopic like = RestoredTopicLike(restore, RetentionLimits(*restore.stored));
-        const Result<v1::Topic> created = sink_.CreateCopy(like, replicas, NewCopyInfo(*restore.stored));
-        const std::string advice = created.error().reason() == "NOT_ENOUGH_NODES" ? " (use --replicas)" : "";
-        if (!created.ok()) return created.error().Prefixed("cannot create topic " + restore.name + advice);
-        restore.topic = *created;
-      }
+      if (Error error = CreateCopy(restore); !error.ok()) return error;
       started_ = true;
       if (!restore.is_copy()) continue;
       if (Error error = sink_.ApplyStartOffsets(*restore.topic); !error.ok()) return error.Prefixed("topic " + restore.name);
@@ -308,7 +316,8 @@ class BackupRestorer {
   }
 
   Result<RestoreReport> Preview() {
-    for (const TopicRestore& restore : topics_) {
+    for (TopicRestore& restore : topics_) {
+      if (Error error = CreateCopy(restore); !error.ok()) return error;
       const bool promoted = restore.topic && restore.promoted();
       report_.topics.push_back({.name = restore.name, .end_offsets = RestoredEndOffsets(*restore.stored), .already_restored = promoted});
       if (!promoted) report_.topics.back().suspended_config = RetentionLimitsAtRisk(*restore.stored, clock_.WallMillis());

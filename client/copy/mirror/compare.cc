@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "client/copy/holes.h"
+#include "client/copy/patterns.h"
 #include "client/copy/record_digests.h"
 
 namespace flotilla::copy {
@@ -124,6 +125,7 @@ class SiteComparer {
     if (!held.ok()) return held.error().Prefixed("destination");
     const auto groups = link_.source.ListGroupOffsets(options_.groups, source_keys_);
     if (!groups.ok()) return groups.error().Prefixed("source");
+    if (Error error = CheckGroupsAreCompared(*groups, *held); !error.ok()) return error;
     for (const auto& [group, offsets] : *groups) {
       std::map<std::string, std::map<int32_t, int64_t>> by_topic;
       for (const CommittedOffset& offset : offsets) by_topic[offset.topic][offset.partition] = offset.offset;
@@ -138,6 +140,26 @@ class SiteComparer {
         topics_[topic].add_differences(std::string("group ").append(group).append(" ").append(text));
     }
     return {};
+  }
+
+  // Neither a typo nor a lost grant may pass for equal offsets.
+  Error CheckGroupsAreCompared(const GroupOffsets& at_source, const GroupOffsets& held) {
+    std::vector<std::string> names;
+    for (const auto& [group, offsets] : at_source) names.push_back(group);
+    for (const auto& [group, offsets] : held) {
+      const Error error = at_source.contains(group) ? Error() : link_.source.CheckMayDescribeGroup(group);
+      if (!error.ok())
+        return error.Prefixed("source: cannot compare group " + group + "; grant describe on it, or select others with --groups");
+    }
+    if (source_keys_.empty() || FirstPatternWithoutMatch(options_.groups, names).empty()) return {};
+    // The mirror's patterns also select queues.
+    const auto queues = link_.source.ExportQueues(options_.groups, source_keys_);
+    if (!queues.ok()) return queues.error().Prefixed("source");
+    for (const v1::QueueState& queue : *queues) names.push_back(queue.queue());
+    const std::string pattern = FirstPatternWithoutMatch(options_.groups, names);
+    if (pattern.empty()) return {};
+    return Error(client::ErrorCode::kNotFound, "GROUP_NOT_FOUND", client::Retry::kNever,
+                 "'" + pattern + "' matches no group with committed offsets, and no queue, in these topics at the source");
   }
 
   Error CompareNextRecords(Reader& source, Reader& copy) {

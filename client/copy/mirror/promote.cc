@@ -444,7 +444,7 @@ Result<std::vector<CopyStatus>> PromoteWithoutSource(Site& site, const PromoteOp
   for (const Promotion& promotion : promotions) AddGrantsToSetMode(promotion.topic.topic().name(), &grants);
   if (Error error = site.CheckGrants(grants); !error.ok()) return error.Prefixed("nothing was changed");
   if (!losses.empty()) {
-    Error refused = options.confirm("promotes without the source, which is not stopped from accepting writes" + losses +
+    Error refused = options.confirm("promotes the copies without the source, which is not stopped from accepting writes" + losses +
                                     "\ntransactions may be torn: one partition may have a transaction's records while another lacks them");
     if (!refused.ok()) return refused;
   }
