@@ -163,6 +163,13 @@ groups:
         annotations:
           summary: "queue {{ $labels.queue }} has as many unfinished jobs as it can track, and reads no further records"
           runbook: deploy/docs/runbook.md#flotillaqueuefull
+      # A failover moves the counter to another instance, so the totals are compared.
+      - alert: FlotillaQueueLostJobs
+        expr: delta((max by (queue) (flotilla_queue_lost_jobs_total))[1h:1m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "queue {{ $labels.queue }} has lost jobs in the last hour: their records were deleted before they were done"
+          runbook: deploy/docs/runbook.md#flotillaqueuelostjobs
       - alert: FlotillaTransactionOpenLong
         expr: max by (topic) (flotilla_partition_oldest_open_transaction_seconds) > 900
         for: 1m

@@ -224,6 +224,25 @@ tests:
               summary: queue reminders has as many unfinished jobs as it can track, and reads no further records
               runbook: "deploy/docs/runbook.md#flotillaqueuefull"
 
+  - name: a queue that loses jobs during a failover, and one whose old losses move to another node
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_queue_lost_jobs_total{instance="a", queue="mailer"}', values: "0x4 stale"}
+      - {series: 'flotilla_queue_lost_jobs_total{instance="b", queue="mailer"}', values: "_x6 7x80"}
+      - {series: 'flotilla_queue_lost_jobs_total{instance="a", queue="moved"}', values: "3x4 stale"}
+      - {series: 'flotilla_queue_lost_jobs_total{instance="b", queue="moved"}', values: "_x6 3x80"}
+    alert_rule_test:
+      - eval_time: 9m
+        alertname: FlotillaQueueLostJobs
+        exp_alerts:
+          - exp_labels: {severity: warning, queue: mailer}
+            exp_annotations:
+              summary: "queue mailer has lost jobs in the last hour: their records were deleted before they were done"
+              runbook: "deploy/docs/runbook.md#flotillaqueuelostjobs"
+      - eval_time: 70m
+        alertname: FlotillaQueueLostJobs
+        exp_alerts: []
+
   - name: a transaction that stays open, and a topic whose transactions are short
     interval: 1m
     input_series:
