@@ -67,7 +67,7 @@ files() {
     echo "644 $ROOT/deploy/example-3node/$file $SHARE/example-3node/$file"
   done
   # The manual keeps its folders, so that its pages can link to each other.
-  for file in "$ROOT"/{client,deploy}/docs/*.md; do echo "644 $file $SHARE/${file#"$ROOT"/}"; done
+  for file in "$ROOT"/{client,deploy}/docs/*.md "$ROOT"/deploy/docs/*.svg; do echo "644 $file $SHARE/${file#"$ROOT"/}"; done
   for file in scrape.yml alerts.yml; do echo "644 $ROOT/deploy/prometheus/$file $SHARE/prometheus/$file"; done
   echo "644 $ROOT/deploy/grafana/flotilla.json $SHARE/grafana/flotilla.json"
   for file in "$ROOT"/proto/flotilla/v1/*.proto; do echo "644 $file $SHARE/proto/flotilla/v1/${file##*/}"; done

@@ -1,4 +1,4 @@
-# The protos as three libraries, and the partitioner, which needs neither:
+# The protos as three libraries, and the partitioner, which needs none of them:
 #
 #   flotilla_messages     every message; needs protobuf alone
 #   flotilla_proto        the same and the gRPC services; for users' programs and tests. Ours call methods by name

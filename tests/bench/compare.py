@@ -44,6 +44,7 @@ def parse_options() -> argparse.Namespace:
     add("--json", type=path, metavar="FILE", help="default: comparison.json in the build directory")
     add("--chart", type=path, metavar="FILE", help="default: the JSON file's name with .svg")
     add("--from-json", type=path, metavar="FILE", help="measure nothing, and report the results in this file")
+    add("--goals", action="store_true", help="add the goals of comparison/plan.py to the table, and whether they are met")
     options = parser.parse_args()
     options.directory = options.directory or options.build
     options.programs = options.programs or options.build / "tests/bench/programs"
@@ -90,7 +91,7 @@ def load(options: argparse.Namespace) -> Results:
 def main() -> int:
     options = parse_options()
     results = load(options) if options.from_json else measure(options)
-    print(table.markdown(results), flush=True)
+    print(table.markdown(results, options.goals), flush=True)
     options.chart.write_text(chart.svg(results), encoding="utf-8")
     print(f"\nresults: {options.json}\nchart: {options.chart}", file=sys.stderr)
     return 0 if results.complete and not results.failures() else 1

@@ -26,7 +26,7 @@ def rounds(workload, system, metric, *values):
 
 
 def last_row(results):
-    return table.table(results).splitlines()[-1]
+    return table.table(results, goals=True).splitlines()[-1]
 
 
 def prose(results):
@@ -64,6 +64,10 @@ class TableTest(unittest.TestCase):
     def test_a_goal_is_not_judged_without_the_other_system(self):
         results = results_of(["sustained"], ["flotilla", "nats"], rounds("sustained", "flotilla", "mb_per_s", 133))
         self.assertEqual(last_row(results), "| Batched, 6 GB, MB/s | 133 | | ≥ 0.9 × Kafka | |")
+
+    def test_goals_are_left_out_by_default(self):
+        results = results_of(["steady"], ["flotilla"], rounds("steady", "flotilla", "p99_ms", 20))
+        self.assertEqual(table.table(results).splitlines()[::2], ["| Records of 1 KiB | Flotilla |", "| Steady 50 MB/s, p99, ms | 20.0 |"])
 
     def test_failures_are_marked_and_listed(self):
         results = results_of(["batched"], ["kafka", "nats"], rounds("batched", "kafka", "mb_per_s", 200),

@@ -27,12 +27,12 @@ def goal_cells(results: Results, row: Row) -> list[str]:
     return [goal, f"{text}, {'met' if met else 'missed'}"]
 
 
-def table(results: Results) -> str:
-    header = ["Records of 1 KiB", *(SYSTEMS[system].title for system in results.systems), "Goal", "Reached"]
+def table(results: Results, goals: bool = False) -> str:
+    header = ["Records of 1 KiB", *(SYSTEMS[system].title for system in results.systems), *(["Goal", "Reached"] if goals else [])]
     lines = [header, ["---"] * len(header)]
     for row in (ROWS[name] for name in results.rows):
         cells = [results.text(row, system) for system in results.systems]
-        lines.append([f"{results.title(row)}, {row.unit}", *cells, *goal_cells(results, row)])
+        lines.append([f"{results.title(row)}, {row.unit}", *cells, *(goal_cells(results, row) if goals else [])])
     return "\n".join(f"| {' | '.join(line)} |".replace("|  ", "| ") for line in lines)
 
 
@@ -78,7 +78,7 @@ def notes(results: Results) -> list[str]:
                     for sample in results.failures()]
 
 
-def markdown(results: Results) -> str:
+def markdown(results: Results, goals: bool = False) -> str:
     bullets = "\n".join(textwrap.fill(note, COLUMNS, initial_indent="- ", subsequent_indent="  ") for note in notes(results))
-    parts = [table(results), textwrap.fill(conditions(results), COLUMNS), textwrap.fill(disk_limit(results), COLUMNS), bullets]
+    parts = [table(results, goals), textwrap.fill(conditions(results), COLUMNS), textwrap.fill(disk_limit(results), COLUMNS), bullets]
     return "\n\n".join(part for part in parts if part)
