@@ -55,6 +55,7 @@ inline constexpr Feature kCompactionLag{9, "The settings compaction_lag_ms_min, 
 inline constexpr Feature kRangeAssignor{9, "The assignor range for members of ConsumerHeartbeat."};
 inline constexpr Feature kOffsetLeaderEpochs{9, "Committed offsets have a leader epoch."};
 inline constexpr Feature kPurgedTopics{9, "A new coordinator of a group or a queue never reads a purged topic again."};
+inline constexpr Feature kKeyOrderAcrossPartitions{9, "A queue keeps the order per key when partitions are added to a topic."};
 inline constexpr Feature kRevisionMin{9, "The setting revision_min: fencing tokens and revisions grow across a restore or a promotion."};
 
 // Every feature, ordered by level.
@@ -88,6 +89,7 @@ inline constexpr std::array kAll = {kBase,
                                     kRangeAssignor,
                                     kOffsetLeaderEpochs,
                                     kPurgedTopics,
+                                    kKeyOrderAcrossPartitions,
                                     kRevisionMin};
 
 inline constexpr uint32_t kLowestLevel = kAll.front().level;

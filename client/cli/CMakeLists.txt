@@ -53,7 +53,9 @@ flotilla_library(
           profiles.cc
           program.cc
           queue_commands.cc
+          queue_job_commands.cc
           queue_options.cc
+          queue_preview.cc
           queue_run_command.cc
           quorum_command.cc
           quota_commands.cc

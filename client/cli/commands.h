@@ -23,6 +23,7 @@ void AddGroupCommands(Command app, Session& session);
 void AddGroupResetCommand(Command group, Session& session);
 void AddGroupSkipCommand(Command group, Session& session);
 void AddQueueCommands(Command app, Session& session);
+void AddQueueJobCommands(Command queue, Session& session);
 void AddQueueRunCommand(Command queue, Session& session);
 void AddTransactionCommands(Command app, Session& session);
 void AddProduceCommand(Command app, Session& session);

@@ -39,6 +39,8 @@ inline constexpr std::array kExamples = {
     Example{"queue run", "mailer --topics mails --parallel 8 -- ./send-mail"},
     Example{"queue create", "billing --topics orders --order key --deliveries-max 10"},
     Example{"queue describe", "mailer"},
+    Example{"queue jobs", "mailer --state waiting-for-time"},
+    Example{"queue hasten", "mailer mails/0 17"},
     Example{"queue redrive", "mailer --dry-run"},
     Example{"transaction list", "--topic orders --older-than 1m"},
     Example{"transaction abort", "billing-1 --dry-run"},

@@ -21,6 +21,7 @@
 #include "client/text/encoding.h"
 #include "client/text/record_text.h"
 #include "client/text/text.h"
+#include "flotilla/v1/admin.pb.h"
 #include "client/text/text_input.h"
 
 namespace flotilla::cli {
@@ -205,6 +206,23 @@ client::Error CheckInputs(const std::vector<std::string>& inputs, bool raw) {
   return {};
 }
 
+// A queue would make dead letters of such records. It also covers the user who may not read the topic's settings.
+client::Error CheckDelayWithinRetention(Session& session, const std::string& topic, const LineForm& form) {
+  const int64_t delay_ms = form.delay ? *form.delay / std::chrono::milliseconds(1) : form.not_before_ms.value_or(0) - SystemClock().WallMillis();
+  if (delay_ms <= 0) return {};
+  v1::GetConfigRequest request;
+  request.mutable_resource()->mutable_topic()->set_name(topic);
+  v1::GetConfigResponse config;
+  if (!session.Call("/flotilla.v1.AdminService/GetConfig", request, &config, {.timeout = session.timeout() / 3}).ok()) return {};
+  for (const v1::ConfigEntry& entry : config.entries()) {
+    const std::optional<int64_t> retention_ms = entry.name() == "retention_ms" ? ParseWholeNumber(entry.value()) : std::nullopt;
+    if (!retention_ms || delay_ms < *retention_ms) continue;
+    return Unusable("the delay is " + SpanText(delay_ms) + ", but topic " + topic + " deletes records after " + SpanText(*retention_ms) +
+                    "; raise its retention with: flotilla topic alter " + topic + " --retention TIME");
+  }
+  return {};
+}
+
 int Produce(Session& session, const ProduceOptions& options) {
   const auto linger = ParseDuration(options.linger);
   if (!linger) return session.FailUsage("--linger is '" + options.linger + "'; use a time such as 5ms");
@@ -220,6 +238,7 @@ int Produce(Session& session, const ProduceOptions& options) {
   std::vector<std::string> inputs = options.files.empty() ? std::vector<std::string>{"-"} : options.files;
   std::replace(inputs.begin(), inputs.end(), std::string("-"), std::string());  // the standard input has no name
   if (const client::Error error = CheckInputs(inputs, options.raw); !error.ok()) return session.Fail(error);
+  if (const client::Error error = CheckDelayWithinRetention(session, options.topic, *form); !error.ok()) return session.Fail(error);
   ProduceOutcome outcome(inputs);
   client::ProducerOptions producer_options{.topic = options.topic,
                                            .acks = options.acks,

@@ -1,4 +1,4 @@
-// `queue`: create, inspect and manage work queues. `queue run` has a file of its own.
+// `queue`: create, inspect and manage work queues. `queue run` and the commands for single jobs have files of their own.
 #include <algorithm>
 #include <iterator>
 #include <memory>
@@ -49,7 +49,8 @@ void PrintQueueSettings(Session& session, const v1::QueueSettings& settings) {
 }
 
 std::string UnfinishedJobsText(const v1::QueueCounts& counts) {
-  return std::to_string(counts.ready() + counts.in_flight() + counts.waiting_for_time() + counts.waiting_for_key()) + " unfinished jobs";
+  const int64_t waiting = counts.waiting_for_time() + counts.waiting_for_key();
+  return std::to_string(counts.ready() + counts.in_flight() + waiting + counts.dead_unwritten()) + " unfinished jobs";
 }
 
 void ReportQueueState(Session& session, const v1::GetQueueResponse& queue) {
@@ -169,9 +170,16 @@ int RedriveQueue(Session& session, const QueueCommandOptions& options) {
   request.set_dry_run(options.dry_run);
   v1::RedriveQueueResponse response;
   if (client::Error error = session.Call(QueueMethod("RedriveQueue"), request, &response); !error.ok()) return session.Fail(error);
-  if (session.json()) return session.PrintJson(response), kExitOk;
   const std::string letters = std::to_string(response.redriven()) + " dead letters";
-  session.Say(options.dry_run ? "would redrive " + letters + "; nothing was changed" : "redrove " + letters);
+  if (session.json()) session.PrintJson(response);
+  else session.Say(options.dry_run ? "would redrive " + letters + "; nothing was changed" : "redrove " + letters);
+  const client::Result<v1::GetQueueResponse> queue = GetQueue(session, options.queue);
+  if (!queue.ok()) return kExitOk;
+  for (const v1::QueueNotice& notice : queue->notices()) {
+    if (notice.kind() != v1::QUEUE_NOTICE_KIND_DEAD_LETTERS_BLOCKED) continue;
+    session.Say("dead jobs that cannot be redriven yet: " + std::to_string(queue->counts().dead_unwritten()) + "; " + notice.message());
+    return kExitPartial;
+  }
   return kExitOk;
 }
 
@@ -197,7 +205,8 @@ int DeleteQueue(Session& session, const QueueCommandOptions& options) {
   if (client::Error error = session.Call(QueueMethod("DeleteQueue"), request, &response); !error.ok()) return session.Fail(error);
   if (session.json()) return session.PrintJson(response), kExitOk;
   session.Say("deleted " + options.queue);
-  if (options.force) session.Say("warning: a running worker creates the queue again, with its own settings and start position");
+  if (options.force)
+    session.Say("its workers end; warning: a worker that is restarted creates the queue again, and runs finished jobs again");
   return kExitOk;
 }
 
@@ -227,6 +236,7 @@ void AddQueueCommands(Command app, Session& session) {
     command.AddOption("--prefix", options.prefix, "Only names with this prefix; default: all");
   }
   AddQueueVerb(queue, session, "describe", "Show a queue's jobs by topic and state, and its settings", DescribeQueue);
+  AddQueueJobCommands(queue, session);
   {
     auto [command, options] = AddQueueVerb(queue, session, "alter", "Change a queue's settings, or remove topics from it", AlterQueue);
     AddQueueSettingOptions(command, options.settings, /*altering=*/true);
@@ -242,7 +252,7 @@ void AddQueueCommands(Command app, Session& session) {
   }
   {
     auto [command, options] = AddQueueVerb(queue, session, "delete", "Delete a queue; its topics and dead letters stay", DeleteQueue);
-    command.AddFlag("--force", options.force, "Delete the queue even if it has workers; they then create it again");
+    command.AddFlag("--force", options.force, "Delete the queue even if it has workers; they then end");
     command.AddFlag("--dry-run", options.dry_run, "Count the unfinished jobs, and change nothing");
   }
 }

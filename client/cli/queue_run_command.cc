@@ -161,6 +161,10 @@ class CommandWorker {
     const client::Result<v1::GetQueueResponse> queue = GetQueue(session_, options_.worker.queue);
     if (queue.ok() ? !IsQueueEmpty(*queue, options_.worker.topics) : client::WorthAnotherAttempt(queue.error(), /*idempotent=*/true))
       return;
+    // This call may have found the loss, and no Take follows that would report it.
+    if (const int64_t lost = queue.ok() ? queue->counts().lost_total() : 0; lost != 0) {
+      Say("warning: jobs that the queue has lost since it was created, because their records were deleted: " + std::to_string(lost));
+    }
     describe_error_ = queue.ok() ? CheckQueueHasTopics(*queue, options_.worker.topics) : queue.error();
     stop_.request_stop();
   }

@@ -2,11 +2,13 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <iterator>
 #include <map>
 #include <optional>
 #include <string_view>
 
 #include "client/cli/pages.h"
+#include "client/cli/queue_preview.h"
 #include "client/cli/security_calls.h"
 #include "client/text/text.h"
 #include "flotilla/v1/consume.pb.h"
@@ -117,6 +119,7 @@ struct DeletionEstimate {
   int64_t bytes = 0;
   bool upper_bound = false;
   int partitions_unknown = 0;
+  std::map<int32_t, int64_t> first_retained = {};  // by partition
 };
 
 void EstimatePartition(Session& session, const v1::PartitionDetails& details, const LoweredLimits& limits, MonotonicTime deadline,
@@ -137,6 +140,7 @@ void EstimatePartition(Session& session, const v1::PartitionDetails& details, co
   if (limits.retention_bytes && bytes > *limits.retention_bytes) {
     deleted = std::max({deleted, scaled(records, bytes - *limits.retention_bytes, bytes), int64_t{1}});
   }
+  estimate->first_retained[details.partition().partition()] = details.log_start_offset() + deleted;
   estimate->records_total += records;
   estimate->bytes_total += bytes;
   estimate->records += deleted;
@@ -148,7 +152,7 @@ std::string NotChecked(const std::string& what, const client::Error& error) {
 }
 
 void PreviewTopic(Session& session, const v1::TopicRef& topic, const LoweredLimits& limits, MonotonicTime deadline,
-                  std::vector<std::string>* sentences) {
+                  std::vector<std::string>* sentences, std::vector<RecordDeletion>* deletions) {
   if (!limits.any()) return;
   const std::string name = "topic " + topic.name();
   v1::ListPartitionsRequest request;
@@ -164,6 +168,12 @@ void PreviewTopic(Session& session, const v1::TopicRef& topic, const LoweredLimi
     sentences->push_back(std::string("The new retention deletes ") + (estimate.upper_bound ? "up to " : "about ") +
                          std::to_string(estimate.records) + " of " + all + " (" + ByteText(estimate.bytes) + " of " +
                          ByteText(estimate.bytes_total) + ").");
+  }
+  if (estimate.records > 0 || (limits.retention_ms && estimate.records_total > 0)) {
+    const auto first_retained = [offsets = estimate.first_retained](const v1::PartitionDetails& details) {
+      return offsets.contains(details.partition().partition()) ? offsets.at(details.partition().partition()) : 0;
+    };
+    deletions->push_back({.topic = topic.name(), .first_retained = first_retained, .retention_ms = limits.retention_ms});
   }
   if (limits.starts_compaction && estimate.records_total > 0) {
     sentences->push_back("Compaction deletes all but the newest record per key among " + all + " (" + ByteText(estimate.bytes_total) +
@@ -201,8 +211,10 @@ std::vector<std::string> PreviewDeletions(Session& session, const v1::UpdateConf
 
   const MonotonicTime deadline = SystemClock().Now() + session.timeout() / 3;
   std::vector<std::string> sentences;
+  std::vector<RecordDeletion> deletions;
   if (resource.has_topic()) {
-    PreviewTopic(session, resource.topic(), limits, deadline, &sentences);
+    PreviewTopic(session, resource.topic(), limits, deadline, &sentences, &deletions);
+    std::ranges::move(PreviewLostJobs(session, deletions), std::back_inserter(sentences));
     return sentences;
   }
   v1::ListTopicsResponse topics;
@@ -212,8 +224,9 @@ std::vector<std::string> PreviewDeletions(Session& session, const v1::UpdateConf
   }
   for (const v1::Topic& topic : topics.topics()) {
     if (session.interrupted()) break;
-    PreviewTopic(session, topic.topic(), InheritedLimits(limits, topic), deadline, &sentences);
+    PreviewTopic(session, topic.topic(), InheritedLimits(limits, topic), deadline, &sentences, &deletions);
   }
+  std::ranges::move(PreviewLostJobs(session, deletions), std::back_inserter(sentences));
   // ListTopics omits these topics, but the cluster's defaults apply to them too.
   if (TopicsMayBeHidden(session)) sentences.emplace_back("This change may delete records of topics that you may not describe.");
   return sentences;

@@ -9,6 +9,7 @@
 #include "client/cli/exit_codes.h"
 #include "client/cli/health_hints.h"
 #include "client/cli/pages.h"
+#include "client/cli/queue_preview.h"
 #include "client/cli/retention_text.h"
 #include "client/cli/security_calls.h"
 #include "client/cli/session.h"
@@ -96,14 +97,14 @@ int Create(Session& session, const TopicOptions& options) {
   const client::Error error = session.Call(TopicMethod("CreateTopic"), request, &response);
   if (options.if_not_exists && error.reason() == "TOPIC_EXISTS") return ReportExisting(session, options.topic);
   if (!error.ok()) return session.Fail(error);
-  if (session.json()) return session.PrintJson(response), kExitOk;
   const bool unled = !options.dry_run && response.topic().state() == v1::TOPIC_STATE_CREATING;
+  if (session.json()) return session.PrintJson(response), unled ? kExitPartial : kExitOk;
   session.Say(options.dry_run ? "would be created"
               : unled         ? "created, but not every partition has a leader yet, so not all accept writes"
                               : "created");
   if (unled) ReportHealthProblems(session);
   PrintTopics(session, {&response.topic()});
-  return kExitOk;
+  return unled ? kExitPartial : kExitOk;
 }
 
 void PrintTopicStats(Session& session, const v1::ListTopicsResponse& listed) {
@@ -283,6 +284,13 @@ int Undelete(Session& session, const TopicOptions& options) {
 int Trim(Session& session, const TopicOptions& options) {
   const std::string place = options.topic + "/" + std::to_string(options.partition);
   const std::string consequence = "deletes the records of " + place + " before offset " + std::to_string(options.before);
+  if (options.dry_run || !session.options.yes) {
+    const auto first_retained = [&options](const v1::PartitionDetails& details) {
+      return details.partition().partition() == options.partition ? options.before : 0;
+    };
+    const RecordDeletion deletion{.topic = options.topic, .first_retained = first_retained};
+    for (const std::string& sentence : PreviewLostJobs(session, {deletion})) session.Say(sentence);
+  }
   if (!options.dry_run && !session.Confirm(consequence, options.topic)) return kExitUsage;
   v1::TrimPartitionRequest request;
   request.mutable_partition()->mutable_topic()->set_name(options.topic);

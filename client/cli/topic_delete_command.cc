@@ -5,6 +5,7 @@
 #include "client/cli/commands.h"
 #include "client/cli/exit_codes.h"
 #include "client/cli/pages.h"
+#include "client/cli/queue_preview.h"
 #include "client/cli/session.h"
 #include "client/text/text.h"
 #include "flotilla/v1/admin.pb.h"
@@ -112,6 +113,9 @@ int DeleteTopic(Session& session, const TopicDeleteOptions& options) {
   const std::string what = purges || !target->namesakes.empty() ? TopicIdentityText(topic) : "topic " + name;
   const std::string consequence = (purges ? "purges " : "deletes ") + what + " with all records of its " +
                                   std::to_string(topic.partition_count()) + " partitions" + (now ? ", permanently" : "");
+  if (!purges && (options.dry_run || !session.options.yes)) {
+    for (const std::string& sentence : PreviewLostJobs(session, {{.topic = name}})) session.Say(sentence);
+  }
   if (!options.dry_run && !session.Confirm(consequence + NamesakesText(*target), name)) return kExitUsage;
   if (const client::Error error = purges ? CheckStillDeleted(session, topic) : client::Error(); !error.ok()) return session.Fail(error);
 

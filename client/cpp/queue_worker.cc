@@ -145,6 +145,7 @@ Error QueueWorker::TakeOnce(Guard& guard, v1::TakeRequest& request) {
     Requeue(std::move(sent));
     return error;
   }
+  request.set_existing_only(true);
   ApplyResults(sent, response.results());
   Accept(response);
   FlushNotices(guard);

@@ -149,7 +149,7 @@ func (l *leases) take(calls context.Context) []*flotillav1.Job {
 }
 
 func (l *leases) callTake(calls context.Context, request *flotillav1.TakeRequest, outcomes []namedOutcome) []*flotillav1.Job {
-	request.Outcomes = messagesOf(outcomes)
+	request.Outcomes, request.ExistingOnly = messagesOf(outcomes), l.connected
 	watch := l.waits.watchCall(takeWait)
 	response, err := l.client.Queues.Take(calls, request, callPolicy{once: true})
 	watch.Stop()

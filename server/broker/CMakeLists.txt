@@ -109,6 +109,7 @@ flotilla_library(
     queues/record_cache.cc
     queues/record_loader.cc
     queues/record_range.cc
+    queues/single_jobs.cc
     queues/taken_jobs.cc
     queues/topic_follower.cc
     queues/worker_calls.cc

@@ -204,6 +204,7 @@ struct Topic {
   std::optional<Shelved> shelved = {};  // nothing: it is in use
   uint32_t key_epoch = 0;               // how often it began or ceased to keep keys
   Shared<ModeState> mode = {};          // null: it was never set
+  int64_t partitions_added_at_ms = 0;   // the last time; 0: never
 };
 
 struct TopicName {

@@ -91,6 +91,7 @@ Record RecordOf(const Topic& topic) {
   AddConfigs(topic.configs, [&] { return record.add_configs(); });
   record.set_config_version(topic.config_version);
   record.set_key_epoch(topic.key_epoch);
+  record.set_partitions_added_at_ms(topic.partitions_added_at_ms);
   record.set_created_at_ms(topic.created_at_ms);
   return out;
 }

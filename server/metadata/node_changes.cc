@@ -64,7 +64,7 @@ Status CheckPlaces(const Node& node, const Image& image) {
   std::set<std::string> topics;
   uint32_t replicas = 1;
   const auto refuse = [&](const Topic& topic) {
-    topics.insert(Quoted(NameFor(topic)));
+    topics.insert(Quoted((topic.topic_namespace == kSystemNamespace ? topic.topic_namespace + "/" : "") + NameFor(topic)));
     replicas = std::max(replicas, topic.replication_factor);
   };
   image.topics.ForEach([&](const Uuid&, const Shared<Topic>& topic) {

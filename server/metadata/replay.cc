@@ -235,6 +235,7 @@ Status ImageBuilder::Add(const record::TopicCreated& record) {
                                              .config_version = record.config_version(),
                                              .created_at_ms = record.created_at_ms()});
   topic->key_epoch = record.key_epoch();
+  topic->partitions_added_at_ms = record.partitions_added_at_ms();
   if (shelved) topic->shelved = Shelved{.name = record.name()};
   image_.topic_names = image_.topic_names.With(std::move(name), *id);
   open_.emplace(*id, OpenTopic{std::move(topic), record.partition_count()});
@@ -321,6 +322,7 @@ Status ImageBuilder::Add(const record::PartitionsAdded& record) {
     return DoesNotFit(Number(record.partition_count()) + " partitions are not more than " + Number(open->partitions_announced));
   }
   open->partitions_announced = record.partition_count();
+  open->topic->partitions_added_at_ms = record.at_ms();
   return {};
 }
 

@@ -243,6 +243,7 @@ Result<Decision> Grow(const AddPartitions& request, const Image& image, const Co
   record::PartitionsAdded& record = *out.mutable_partitions_added();
   record.set_topic_id(BytesOf(topic.id));
   record.set_partition_count(static_cast<uint32_t>(request.partition_count));
+  if (image.feature_level() >= feature::kKeyOrderAcrossPartitions.level) record.set_at_ms(context.now_ms);
   decision.records.push_back(std::move(out));
   FLOTILLA_RETURN_IF_ERROR(AppendPartitions({.topic = &topic,
                                              .id = topic.id,

@@ -540,6 +540,7 @@ FetchResult FetchPath::Empty(const Row& row) const {
           .batches = {},
           .read_since_ms = row.since_ms,
           .compaction_revision = context_.machine.compaction().compacted().revision(),
+          .compaction_point = context_.machine.compaction().compaction_point(),
           .start_timestamp_ms = row.found_timestamp_ms,
           .oldest_open = context_.machine.transactions().OldestOpen()};
 }

@@ -73,6 +73,8 @@ struct FetchResult {
   int64_t read_since_ms = 0;
   // Changes whenever compaction removes records, and is the same on all replicas. 0: it never has, or the leader is too old to say.
   LogIndex compaction_revision = {};
+  // Compaction has removed no record from here on. 0 also if the leader is too old to say.
+  Offset compaction_point = {};
   // Of a start by time: the timestamp of the record at `start_offset`. Nothing: all records are older.
   std::optional<int64_t> start_timestamp_ms = {};
   // At either isolation level. Nothing: no transaction is open.

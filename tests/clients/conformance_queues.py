@@ -247,6 +247,15 @@ class WorkersTest(WithQueues):
         self.fill("a:misname")
         assert_stops_with("INVALID_ARGUMENT", 1)
 
+    @in_each_language()
+    def test_a_worker_ends_when_its_queue_is_deleted_and_repeats_no_job(self):
+        self.fill("a")
+        worker = self.work()
+        self.await_counts(done_total=1)
+        self.queues.DeleteQueue(queue_pb2.DeleteQueueRequest(queue=self.topic, force=True), TIMEOUT_S)
+        wait_until("the worker has ended", lambda: "QUEUE_NOT_FOUND" in worker.lines)
+        self.assertEqual(worker.lines.count("a 1"), 1)
+
     @in_each_language(but=("cpp",))  # what() cannot throw
     def test_an_error_with_an_unprintable_message_is_a_failed_attempt(self):
         self.fill("a:unprintable")

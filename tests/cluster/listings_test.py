@@ -77,7 +77,8 @@ class ListingsTest(AccessScene):
         for size in (1, 7):
             pages = pages_of(stub.ListRoots, coordination_pb2.ListRootsRequest(page_size=size))
             self.assertEqual([list(page.roots) for page in pages], [roots[at:at + size] for at in range(0, len(roots), size)])
-        reader = self.make_user("reader", "read path:/a/x path:/r1*", "--deny read path:/r11*", "write path:/a0/*")
+        reader = self.make_user("reader", "read path:/a/x path:/r1* path:/r02/absent path:/r03/z/*",
+                                "--deny read path:/r11*", "write path:/a0/*")
         readable = ["/a", "/r10", *[f"/r{number}" for number in range(12, 20)]]
         wait_until("the reader sees its roots", lambda: json.loads(self.do("kv roots -o json", reader)).get("roots") == readable)
 

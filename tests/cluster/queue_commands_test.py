@@ -14,6 +14,7 @@ from flotilla.v1 import queue_pb2
 from gateway_scene import GatewayScene
 from http_api_test import HTTP, port_of
 from nodes import PATIENCE_S, cli, spawn, wait_until
+from open_transactions import TransactionalProducer
 from scene import main
 
 MANUAL = (pathlib.Path(__file__).resolve().parents[2] / "client/docs/queues.md").read_text()
@@ -142,6 +143,95 @@ class QueueCommandsTest(GatewayScene):
         self.flotilla("topic", "undelete", letters)
         self.flotilla(*redrive)
         self.assertEqual(self.execute(self.worker("--until-empty", "--", "cat")).stdout, "c")
+
+    def test_jobs_behind_an_open_transaction_are_unfinished_and_aborted_records_are_not_lost(self):
+        self.create_topic(replication_factor=1, config={"transactions": "true", "cleanup": "compact"})
+        producer = TransactionalProducer(self.client, self.topic)
+        producer.begin()
+        self.assert_written(producer.write(self.topic, batch={"records": {"records": [{"key": b"k", "value": b"aborted"}]}}))
+        self.flotilla("produce", self.topic, "-K", ":", typed="a:1\nb:2\n")
+        worker = self.start(self.worker("--until-empty", "--", "cat"))
+        describe = [cli(), "queue", "describe", self.queue]
+        wait_until("the cause is named", lambda: "open transaction holds back 3" in subprocess.run(
+            describe, capture_output=True, check=False, **self.options).stderr)
+        self.assertEqual(self.counts("ready", "unread"), [3, 3])
+        with self.assertRaises(subprocess.TimeoutExpired):
+            worker.wait(3)
+        producer.end(commit=False)
+        self.assertEqual((worker.stdout.read(), worker.wait(PATIENCE_S)), ("12", 0))
+        self.assertEqual(self.counts("ready", "lost_total"), [0, 0])
+
+    def test_single_jobs_are_listed_hastened_and_rejected(self):
+        self.fill("k:a\nk:b\nk:c\n", "-K", ":", "--not-before", "2040-01-01T00:00:00Z")
+        partition, jobs = f"{self.topic}/0", ("queue", "jobs", self.queue)
+        self.flotilla("queue", "create", self.queue, "--topics", self.topic, "--order", "key")
+        self.assertIn("not listed: 3 unread", self.flotilla(*jobs).stderr)
+        self.assertIn("not read yet", self.flotilla("queue", "hasten", self.queue, partition, "0", code=2).stderr)
+        worker = self.start(self.worker("-n", "1", "--", "cat"))
+        wait_until("the queue has read them", lambda: self.counts("waiting_for_time", "waiting_for_key") == [1, 2])
+        listed = self.flotilla(*jobs, "--state", "waiting-for-key", "-n", "1")
+        self.assertEqual(listed.stdout.splitlines()[1].split(), [partition, "1", "waiting-for-key", "0", "2040-01-01T00:00:00.000Z"])
+        self.assertIn("more jobs", listed.stderr)
+        self.assertIn("waiting-for-key", self.flotilla("queue", "hasten", self.queue, partition, "1").stdout)
+        self.flotilla("queue", "reject", self.queue, partition, "0")
+        self.assertEqual((worker.stdout.read(), worker.wait(PATIENCE_S)), ("b", 0))
+        wait_until("the letter is written", lambda: self.counts("dead_total") == [1])
+        self.assertIn("rejected by an operator", self.flotilla("consume", f"{self.queue}.dead", "-n", "1", "-f", "%h").stdout)
+        self.assertEqual([job["position"]["offset"] for job in json.loads(self.flotilla(*jobs, "--json").stdout)["jobs"]], ["2"])
+
+    def test_a_delay_beyond_the_retention_is_refused(self):
+        self.create_topic(replication_factor=1, config={"retention_ms": "3600000"})
+        self.assertIn("raise its retention", self.flotilla("produce", self.topic, "--delay", "2h", typed="a\n", code=2).stderr)
+        self.flotilla("produce", self.topic, "--delay", "59m", typed="b\n")
+        self.assertEqual(self.client.values(self.topic), [b"b"])
+
+    def test_dry_runs_name_the_unfinished_jobs(self):
+        self.fill("done\nfails\nc\nd\n")
+        self.execute(self.worker("--retry-delay", "1h", "-n", "2", "--", "grep", "-q", "done"))
+        trim = ("topic", "trim", self.topic, "-p", "0", "--dry-run", "--before")
+        self.assertNotIn("unfinished", self.flotilla(*trim, "1").stderr)
+        self.assertIn(f"Queue {self.queue} loses up to 2 unfinished", self.flotilla(*trim, "3").stderr)
+        self.assertIn("loses up to 3 unfinished", self.flotilla("topic", "delete", self.topic, "--dry-run").stderr)
+        retention = ("topic", "alter", self.topic, "--dry-run", "--retention")
+        wait_until("the records are old enough", lambda: "loses up to 3 unfinished" in self.flotilla(*retention, "1s").stderr)
+        self.assertIn("loses up to 1 unfinished job in", self.flotilla(*retention, "59m").stderr)
+        self.assertNotIn("unfinished", self.flotilla(*retention, "2h").stderr)
+
+    def test_redriven_jobs_are_lost_with_their_dead_letters_and_the_user_is_told(self):
+        self.fill("a\nb\nc\n")
+        self.execute(self.worker("--deliveries-max", "1", "--until-empty", "--", "false"))
+        letters = f"{self.queue}.dead"
+        self.assertNotIn("unfinished", self.flotilla("topic", "delete", letters, "--dry-run").stderr)
+        self.flotilla("queue", "redrive", self.queue)
+        for topic in (self.topic, letters):
+            self.assertIn("loses up to 3 unfinished", self.flotilla("topic", "delete", topic, "--dry-run").stderr)
+        self.flotilla("topic", "trim", letters, "-p", "0", "--before", "1", "--yes")
+        self.assertEqual(self.counts("ready", "lost_total"), [2, 1])
+        self.flotilla("topic", "delete", letters, "--now", "--yes")
+        wait_until("the others are lost too", lambda: self.counts("ready", "lost_total") == [0, 3])
+        self.assertIn("their records were deleted: 3", self.execute(self.worker("--until-empty", "--", "cat")).stderr)
+
+    def test_a_redrive_fails_while_dead_letters_are_blocked(self):
+        self.fill("a\n")
+        self.flotilla("topic", "create", f"{self.queue}.dead", "--set", "cleanup=compact")
+        self.execute(self.worker("--deliveries-max", "1", "--until-empty", "--", "false"))
+        self.assertIn("cannot be redriven yet: 1", self.flotilla("queue", "redrive", self.queue, code=8).stderr)
+        self.assertIn("with 1 unfinished", self.flotilla("queue", "delete", self.queue, "--dry-run").stderr)
+
+    def test_a_key_keeps_its_order_in_a_restored_topic_that_had_gained_partitions(self):
+        def lines(numbers):
+            return "".join(f"{key}:{key}{number}\n" for number in numbers for key in "abcd")
+
+        self.fill(lines(range(3)), "-K", ":")
+        self.flotilla("topic", "add-partitions", self.topic, "3")
+        self.flotilla("produce", self.topic, "-K", ":", typed=lines(range(3, 6)))
+        self.flotilla("backup", "create", "saved", "--topics", self.topic)
+        self.flotilla("backup", "restore", "saved", "--topics", self.topic, "--as", "a b", "--dry-run", code=2)
+        self.flotilla("backup", "restore", "saved", "--topics", self.topic, "--as", "restored")
+        for topic in (self.topic, "restored"):
+            done = self.flotilla("queue", "run", topic, "--topics", topic, "--order", "key", "--until-empty", "--", "sh", "-c", "cat; echo")
+            by_key = sorted(done.stdout.split(), key=lambda value: value[0])
+            self.assertEqual(by_key, [f"{key}{number}" for key in "abcd" for number in range(6)])
 
     def test_commands_run_in_parallel(self):
         self.fill("a\nb\nc\n")

@@ -94,7 +94,8 @@ class QueuesTest(HttpCalls, GatewayScene):
         self.assertEqual((letter.key, letter.value, letter.timestamp_ms), (b"k", b"broken", 1234))
         self.assertEqual(headers_of(letter), {
             "trace": "7", "flotilla-queue": self.queue.name, "flotilla-topic": self.topic, "flotilla-partition": "0",
-            "flotilla-offset": "1", "flotilla-attempts": "5", "flotilla-error": "error 5"})
+            "flotilla-offset": "1", "flotilla-attempts": "5", "flotilla-error": "error 5",
+            "flotilla-dead-letter-topic": f"{self.queue.name}.dead"})
         self.assertEqual(self.queue.take(max_wait_ms=0), [])
 
     def test_the_largest_record_is_a_dead_letter_and_is_redriven(self):

@@ -63,7 +63,7 @@ const (
 // Sessions
 //
 //	Locks are held by sessions. A session ends when it was not renewed for its TTL, and its locks and keys end with it.
-//	Renew it every third of the TTL, also while Lock waits. Give each renewal a deadline of about a second, and try
+//	Renew it every sixth of the TTL, also while Lock waits. Give each renewal a deadline of about a second, and try
 //	another node after a failure. Take the session for lost when nine tenths of the TTL have passed since the last
 //	successful renewal was sent: do not wait for a node to say so.
 //
@@ -156,7 +156,7 @@ type CoordinationServiceClient interface {
 	//
 	// Errors: those of all calls. Retry: safe.
 	Range(ctx context.Context, in *RangeRequest, opts ...grpc.CallOption) (*RangeResponse, error)
-	// Lists the roots that have keys, by name. A root is listed if the caller may read some path in it.
+	// Lists the roots that have keys, by name. A root is listed if the caller may read one of its keys.
 	//
 	// Errors: those of all calls; UNIMPLEMENTED from older brokers. Retry: safe.
 	ListRoots(ctx context.Context, in *ListRootsRequest, opts ...grpc.CallOption) (*ListRootsResponse, error)
@@ -422,7 +422,7 @@ type CoordinationService_WatchClient = grpc.ServerStreamingClient[WatchResponse]
 // Sessions
 //
 //	Locks are held by sessions. A session ends when it was not renewed for its TTL, and its locks and keys end with it.
-//	Renew it every third of the TTL, also while Lock waits. Give each renewal a deadline of about a second, and try
+//	Renew it every sixth of the TTL, also while Lock waits. Give each renewal a deadline of about a second, and try
 //	another node after a failure. Take the session for lost when nine tenths of the TTL have passed since the last
 //	successful renewal was sent: do not wait for a node to say so.
 //
@@ -515,7 +515,7 @@ type CoordinationServiceServer interface {
 	//
 	// Errors: those of all calls. Retry: safe.
 	Range(context.Context, *RangeRequest) (*RangeResponse, error)
-	// Lists the roots that have keys, by name. A root is listed if the caller may read some path in it.
+	// Lists the roots that have keys, by name. A root is listed if the caller may read one of its keys.
 	//
 	// Errors: those of all calls; UNIMPLEMENTED from older brokers. Retry: safe.
 	ListRoots(context.Context, *ListRootsRequest) (*ListRootsResponse, error)

@@ -210,8 +210,10 @@ const (
 	QueueNoticeKind_QUEUE_NOTICE_KIND_DEAD_LETTERS_BLOCKED QueueNoticeKind = 3
 	// A job is larger than the client can receive.
 	QueueNoticeKind_QUEUE_NOTICE_KIND_NOT_RECEIVABLE QueueNoticeKind = 4
-	// No topic has this name, or one that matches, yet.
+	// No topic has this name, or one that matches, yet. Or the topic was removed from the queue.
 	QueueNoticeKind_QUEUE_NOTICE_KIND_TOPIC_MISSING QueueNoticeKind = 5
+	// Only in GetQueue: an open transaction holds back unread records.
+	QueueNoticeKind_QUEUE_NOTICE_KIND_OPEN_TRANSACTION QueueNoticeKind = 6
 )
 
 // Enum value maps for QueueNoticeKind.
@@ -223,6 +225,7 @@ var (
 		3: "QUEUE_NOTICE_KIND_DEAD_LETTERS_BLOCKED",
 		4: "QUEUE_NOTICE_KIND_NOT_RECEIVABLE",
 		5: "QUEUE_NOTICE_KIND_TOPIC_MISSING",
+		6: "QUEUE_NOTICE_KIND_OPEN_TRANSACTION",
 	}
 	QueueNoticeKind_value = map[string]int32{
 		"QUEUE_NOTICE_KIND_UNSPECIFIED":          0,
@@ -231,6 +234,7 @@ var (
 		"QUEUE_NOTICE_KIND_DEAD_LETTERS_BLOCKED": 3,
 		"QUEUE_NOTICE_KIND_NOT_RECEIVABLE":       4,
 		"QUEUE_NOTICE_KIND_TOPIC_MISSING":        5,
+		"QUEUE_NOTICE_KIND_OPEN_TRANSACTION":     6,
 	}
 )
 
@@ -259,6 +263,71 @@ func (x QueueNoticeKind) Number() protoreflect.EnumNumber {
 // Deprecated: Use QueueNoticeKind.Descriptor instead.
 func (QueueNoticeKind) EnumDescriptor() ([]byte, []int) {
 	return file_flotilla_v1_queue_proto_rawDescGZIP(), []int{3}
+}
+
+// The state of an unfinished job, as in QueueCounts.
+type JobStatus int32
+
+const (
+	// Any, or one that is not known here.
+	JobStatus_JOB_STATUS_UNSPECIFIED JobStatus = 0
+	// It can be delivered now.
+	JobStatus_JOB_STATUS_READY JobStatus = 1
+	// It is leased to a worker.
+	JobStatus_JOB_STATUS_IN_FLIGHT JobStatus = 2
+	// It waits for a retry, or for the time in `flotilla-not-before`.
+	JobStatus_JOB_STATUS_WAITING_FOR_TIME JobStatus = 3
+	// It waits for an earlier job of its key.
+	JobStatus_JOB_STATUS_WAITING_FOR_KEY JobStatus = 4
+	// It is dead, and its dead letter is not yet written.
+	JobStatus_JOB_STATUS_DEAD JobStatus = 5
+)
+
+// Enum value maps for JobStatus.
+var (
+	JobStatus_name = map[int32]string{
+		0: "JOB_STATUS_UNSPECIFIED",
+		1: "JOB_STATUS_READY",
+		2: "JOB_STATUS_IN_FLIGHT",
+		3: "JOB_STATUS_WAITING_FOR_TIME",
+		4: "JOB_STATUS_WAITING_FOR_KEY",
+		5: "JOB_STATUS_DEAD",
+	}
+	JobStatus_value = map[string]int32{
+		"JOB_STATUS_UNSPECIFIED":      0,
+		"JOB_STATUS_READY":            1,
+		"JOB_STATUS_IN_FLIGHT":        2,
+		"JOB_STATUS_WAITING_FOR_TIME": 3,
+		"JOB_STATUS_WAITING_FOR_KEY":  4,
+		"JOB_STATUS_DEAD":             5,
+	}
+)
+
+func (x JobStatus) Enum() *JobStatus {
+	p := new(JobStatus)
+	*p = x
+	return p
+}
+
+func (x JobStatus) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (JobStatus) Descriptor() protoreflect.EnumDescriptor {
+	return file_flotilla_v1_queue_proto_enumTypes[4].Descriptor()
+}
+
+func (JobStatus) Type() protoreflect.EnumType {
+	return &file_flotilla_v1_queue_proto_enumTypes[4]
+}
+
+func (x JobStatus) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use JobStatus.Descriptor instead.
+func (JobStatus) EnumDescriptor() ([]byte, []int) {
+	return file_flotilla_v1_queue_proto_rawDescGZIP(), []int{4}
 }
 
 // A queue's settings. In requests, 0 and empty mean the default for a new queue, and otherwise no change.
@@ -379,7 +448,11 @@ type TakeRequest struct {
 	// failed attempt.
 	ReceiveBytesMax int32 `protobuf:"varint,9,opt,name=receive_bytes_max,json=receiveBytesMax,proto3" json:"receive_bytes_max,omitempty"`
 	// The worker processes these jobs beside those of other calls. See Job.suspect.
-	Concurrent    bool `protobuf:"varint,10,opt,name=concurrent,proto3" json:"concurrent,omitempty"`
+	Concurrent bool `protobuf:"varint,10,opt,name=concurrent,proto3" json:"concurrent,omitempty"`
+	// Neither creates the queue nor adds topics to it. A worker sets this after its first response, so that finished jobs
+	// do not run again after DeleteQueue or `remove_topics`. Removed topics are ignored, with a notice. QUEUE_NOT_FOUND:
+	// the queue is deleted, or has none of `topics` any more.
+	ExistingOnly  bool `protobuf:"varint,11,opt,name=existing_only,json=existingOnly,proto3" json:"existing_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -484,6 +557,13 @@ func (x *TakeRequest) GetConcurrent() bool {
 	return false
 }
 
+func (x *TakeRequest) GetExistingOnly() bool {
+	if x != nil {
+		return x.ExistingOnly
+	}
+	return false
+}
+
 // The next jobs.
 type TakeResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -574,8 +654,9 @@ type Job struct {
 	// The number of this attempt, from 1 to `deliveries_max`. It is below `delivery` after a release, and after a lease
 	// that expired while the worker had other jobs too.
 	Attempt int32 `protobuf:"varint,23,opt,name=attempt,proto3" json:"attempt,omitempty"`
-	// An earlier lease of this job expired, so it may be a poison record. It is the only job of its response, and an expiry
-	// of this lease counts as a failed attempt. A concurrent worker should process it while it processes no other job.
+	// The job may be a poison record: a lease expired while its worker had no other job, or after an earlier expiry or
+	// release. It is the only job of its response, and an expiry of this lease counts as a failed attempt. A concurrent
+	// worker should process it while it processes no other job.
 	Suspect bool `protobuf:"varint,24,opt,name=suspect,proto3" json:"suspect,omitempty"`
 	// The job was a dead letter.
 	Redriven      bool `protobuf:"varint,25,opt,name=redriven,proto3" json:"redriven,omitempty"`
@@ -1075,7 +1156,11 @@ func (x *CreateQueueResponse) GetSettings() *QueueSettings {
 type GetQueueRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The queue. Required.
-	Queue         string `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
+	Queue string `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
+	// Also lists up to this many unfinished jobs. Default (0): none. Capped at 10,000.
+	JobsMax int32 `protobuf:"varint,2,opt,name=jobs_max,json=jobsMax,proto3" json:"jobs_max,omitempty"`
+	// Lists only the jobs in this state. Default: all.
+	JobStatus     JobStatus `protobuf:"varint,3,opt,name=job_status,json=jobStatus,proto3,enum=flotilla.v1.JobStatus" json:"job_status,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1117,6 +1202,212 @@ func (x *GetQueueRequest) GetQueue() string {
 	return ""
 }
 
+func (x *GetQueueRequest) GetJobsMax() int32 {
+	if x != nil {
+		return x.JobsMax
+	}
+	return 0
+}
+
+func (x *GetQueueRequest) GetJobStatus() JobStatus {
+	if x != nil {
+		return x.JobStatus
+	}
+	return JobStatus_JOB_STATUS_UNSPECIFIED
+}
+
+// Where the record of a job is. For a redriven job that is its dead letter.
+type JobPosition struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The topic's name.
+	Topic string `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	// The partition.
+	Partition int32 `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
+	// The offset.
+	Offset        int64 `protobuf:"varint,3,opt,name=offset,proto3" json:"offset,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobPosition) Reset() {
+	*x = JobPosition{}
+	mi := &file_flotilla_v1_queue_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobPosition) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobPosition) ProtoMessage() {}
+
+func (x *JobPosition) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_queue_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobPosition.ProtoReflect.Descriptor instead.
+func (*JobPosition) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_queue_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *JobPosition) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *JobPosition) GetPartition() int32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *JobPosition) GetOffset() int64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
+// A job that a queue has read and not finished.
+type UnfinishedJob struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its record.
+	Position *JobPosition `protobuf:"bytes,1,opt,name=position,proto3" json:"position,omitempty"`
+	// Its state.
+	Status JobStatus `protobuf:"varint,2,opt,name=status,proto3,enum=flotilla.v1.JobStatus" json:"status,omitempty"`
+	// How many attempts have failed.
+	FailedAttempts int32 `protobuf:"varint,3,opt,name=failed_attempts,json=failedAttempts,proto3" json:"failed_attempts,omitempty"`
+	// It waits until this time, milliseconds since 1970-01-01 UTC. 0: it does not wait for a time.
+	NotBeforeMs   int64 `protobuf:"varint,4,opt,name=not_before_ms,json=notBeforeMs,proto3" json:"not_before_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UnfinishedJob) Reset() {
+	*x = UnfinishedJob{}
+	mi := &file_flotilla_v1_queue_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UnfinishedJob) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UnfinishedJob) ProtoMessage() {}
+
+func (x *UnfinishedJob) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_queue_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UnfinishedJob.ProtoReflect.Descriptor instead.
+func (*UnfinishedJob) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_queue_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *UnfinishedJob) GetPosition() *JobPosition {
+	if x != nil {
+		return x.Position
+	}
+	return nil
+}
+
+func (x *UnfinishedJob) GetStatus() JobStatus {
+	if x != nil {
+		return x.Status
+	}
+	return JobStatus_JOB_STATUS_UNSPECIFIED
+}
+
+func (x *UnfinishedJob) GetFailedAttempts() int32 {
+	if x != nil {
+		return x.FailedAttempts
+	}
+	return 0
+}
+
+func (x *UnfinishedJob) GetNotBeforeMs() int64 {
+	if x != nil {
+		return x.NotBeforeMs
+	}
+	return 0
+}
+
+// Unfinished jobs in the topics that the caller may describe. Unread records are not listed.
+type UnfinishedJobs struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// In the order in which the queue read them.
+	Jobs []*UnfinishedJob `protobuf:"bytes,1,rep,name=jobs,proto3" json:"jobs,omitempty"`
+	// There are more than `jobs_max`.
+	Truncated     bool `protobuf:"varint,2,opt,name=truncated,proto3" json:"truncated,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UnfinishedJobs) Reset() {
+	*x = UnfinishedJobs{}
+	mi := &file_flotilla_v1_queue_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UnfinishedJobs) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UnfinishedJobs) ProtoMessage() {}
+
+func (x *UnfinishedJobs) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_queue_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UnfinishedJobs.ProtoReflect.Descriptor instead.
+func (*UnfinishedJobs) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_queue_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *UnfinishedJobs) GetJobs() []*UnfinishedJob {
+	if x != nil {
+		return x.Jobs
+	}
+	return nil
+}
+
+func (x *UnfinishedJobs) GetTruncated() bool {
+	if x != nil {
+		return x.Truncated
+	}
+	return false
+}
+
 // How many jobs are in each state, in the topics that the caller may describe.
 type QueueCounts struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1132,7 +1423,8 @@ type QueueCounts struct {
 	Dead int64 `protobuf:"varint,5,opt,name=dead,proto3" json:"dead,omitempty"`
 	// Dead, and not yet written to the dead-letter topic.
 	DeadUnwritten int64 `protobuf:"varint,6,opt,name=dead_unwritten,json=deadUnwritten,proto3" json:"dead_unwritten,omitempty"`
-	// Records that the queue has not read yet, by their offsets. A queue reads only while workers ask for jobs.
+	// Records that the queue has not read yet, by their offsets, also those behind an open transaction. A queue reads only
+	// while workers ask for jobs.
 	Unread int64 `protobuf:"varint,7,opt,name=unread,proto3" json:"unread,omitempty"`
 	// Done, since the queue was created.
 	DoneTotal int64 `protobuf:"varint,8,opt,name=done_total,json=doneTotal,proto3" json:"done_total,omitempty"`
@@ -1140,8 +1432,8 @@ type QueueCounts struct {
 	FailedTotal int64 `protobuf:"varint,9,opt,name=failed_total,json=failedTotal,proto3" json:"failed_total,omitempty"`
 	// Dead letters written, since the queue was created.
 	DeadTotal int64 `protobuf:"varint,10,opt,name=dead_total,json=deadTotal,proto3" json:"dead_total,omitempty"`
-	// Deleted from their topics before they were done, since the queue was created. An upper bound in topics with
-	// transactions.
+	// Deleted from their topics before they were done, since the queue was created. It includes aborted records that were
+	// deleted before the queue reached them.
 	LostTotal int64 `protobuf:"varint,11,opt,name=lost_total,json=lostTotal,proto3" json:"lost_total,omitempty"`
 	// The time since the oldest unfinished job was appended, milliseconds. 0: there is none.
 	OldestAgeMs   int64 `protobuf:"varint,12,opt,name=oldest_age_ms,json=oldestAgeMs,proto3" json:"oldest_age_ms,omitempty"`
@@ -1151,7 +1443,7 @@ type QueueCounts struct {
 
 func (x *QueueCounts) Reset() {
 	*x = QueueCounts{}
-	mi := &file_flotilla_v1_queue_proto_msgTypes[11]
+	mi := &file_flotilla_v1_queue_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1163,7 +1455,7 @@ func (x *QueueCounts) String() string {
 func (*QueueCounts) ProtoMessage() {}
 
 func (x *QueueCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_queue_proto_msgTypes[11]
+	mi := &file_flotilla_v1_queue_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1176,7 +1468,7 @@ func (x *QueueCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueCounts.ProtoReflect.Descriptor instead.
 func (*QueueCounts) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_queue_proto_rawDescGZIP(), []int{11}
+	return file_flotilla_v1_queue_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *QueueCounts) GetReady() int64 {
@@ -1276,7 +1568,7 @@ type QueueTopic struct {
 
 func (x *QueueTopic) Reset() {
 	*x = QueueTopic{}
-	mi := &file_flotilla_v1_queue_proto_msgTypes[12]
+	mi := &file_flotilla_v1_queue_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1288,7 +1580,7 @@ func (x *QueueTopic) String() string {
 func (*QueueTopic) ProtoMessage() {}
 
 func (x *QueueTopic) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_queue_proto_msgTypes[12]
+	mi := &file_flotilla_v1_queue_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1301,7 +1593,7 @@ func (x *QueueTopic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueTopic.ProtoReflect.Descriptor instead.
 func (*QueueTopic) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_queue_proto_rawDescGZIP(), []int{12}
+	return file_flotilla_v1_queue_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *QueueTopic) GetTopic() string {
@@ -1336,14 +1628,16 @@ type GetQueueResponse struct {
 	// The node of its coordinator.
 	CoordinatorNodeId int32 `protobuf:"varint,7,opt,name=coordinator_node_id,json=coordinatorNodeId,proto3" json:"coordinator_node_id,omitempty"`
 	// Some partitions did not respond, so `unread` and the age may be too small.
-	Incomplete    bool `protobuf:"varint,8,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
+	Incomplete bool `protobuf:"varint,8,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
+	// With `jobs_max`. Absent from older brokers.
+	Unfinished    *UnfinishedJobs `protobuf:"bytes,9,opt,name=unfinished,proto3" json:"unfinished,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetQueueResponse) Reset() {
 	*x = GetQueueResponse{}
-	mi := &file_flotilla_v1_queue_proto_msgTypes[13]
+	mi := &file_flotilla_v1_queue_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1355,7 +1649,7 @@ func (x *GetQueueResponse) String() string {
 func (*GetQueueResponse) ProtoMessage() {}
 
 func (x *GetQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_queue_proto_msgTypes[13]
+	mi := &file_flotilla_v1_queue_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1368,7 +1662,7 @@ func (x *GetQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetQueueResponse.ProtoReflect.Descriptor instead.
 func (*GetQueueResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_queue_proto_rawDescGZIP(), []int{13}
+	return file_flotilla_v1_queue_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *GetQueueResponse) GetQueue() string {
@@ -1427,6 +1721,13 @@ func (x *GetQueueResponse) GetIncomplete() bool {
 	return false
 }
 
+func (x *GetQueueResponse) GetUnfinished() *UnfinishedJobs {
+	if x != nil {
+		return x.Unfinished
+	}
+	return nil
+}
+
 // Which queues to list.
 type ListQueuesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1442,7 +1743,7 @@ type ListQueuesRequest struct {
 
 func (x *ListQueuesRequest) Reset() {
 	*x = ListQueuesRequest{}
-	mi := &file_flotilla_v1_queue_proto_msgTypes[14]
+	mi := &file_flotilla_v1_queue_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1454,7 +1755,7 @@ func (x *ListQueuesRequest) String() string {
 func (*ListQueuesRequest) ProtoMessage() {}
 
 func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_queue_proto_msgTypes[14]
+	mi := &file_flotilla_v1_queue_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1467,7 +1768,7 @@ func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesRequest.ProtoReflect.Descriptor instead.
 func (*ListQueuesRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_queue_proto_rawDescGZIP(), []int{14}
+	return file_flotilla_v1_queue_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ListQueuesRequest) GetNamePrefix() string {
@@ -1504,7 +1805,7 @@ type ListQueuesResponse struct {
 
 func (x *ListQueuesResponse) Reset() {
 	*x = ListQueuesResponse{}
-	mi := &file_flotilla_v1_queue_proto_msgTypes[15]
+	mi := &file_flotilla_v1_queue_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1516,7 +1817,7 @@ func (x *ListQueuesResponse) String() string {
 func (*ListQueuesResponse) ProtoMessage() {}
 
 func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_queue_proto_msgTypes[15]
+	mi := &file_flotilla_v1_queue_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1529,7 +1830,7 @@ func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesResponse.ProtoReflect.Descriptor instead.
 func (*ListQueuesResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_queue_proto_rawDescGZIP(), []int{15}
+	return file_flotilla_v1_queue_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ListQueuesResponse) GetQueues() []*QueueSummary {
@@ -1563,7 +1864,7 @@ type QueueSummary struct {
 
 func (x *QueueSummary) Reset() {
 	*x = QueueSummary{}
-	mi := &file_flotilla_v1_queue_proto_msgTypes[16]
+	mi := &file_flotilla_v1_queue_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1575,7 +1876,7 @@ func (x *QueueSummary) String() string {
 func (*QueueSummary) ProtoMessage() {}
 
 func (x *QueueSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_queue_proto_msgTypes[16]
+	mi := &file_flotilla_v1_queue_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1588,7 +1889,7 @@ func (x *QueueSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueSummary.ProtoReflect.Descriptor instead.
 func (*QueueSummary) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_queue_proto_rawDescGZIP(), []int{16}
+	return file_flotilla_v1_queue_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *QueueSummary) GetQueue() string {
@@ -1626,15 +1927,23 @@ type AlterQueueRequest struct {
 	Queue string `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
 	// The settings to change. Jobs in flight stay so when `order` changes.
 	Settings *QueueSettings `protobuf:"bytes,2,opt,name=settings,proto3" json:"settings,omitempty"`
-	// Topics that the queue forgets, with their unfinished jobs. A later Take adds such a topic as a new one.
-	RemoveTopics  []string `protobuf:"bytes,3,rep,name=remove_topics,json=removeTopics,proto3" json:"remove_topics,omitempty"`
+	// Topics that the queue forgets, with their unfinished jobs. A later Take without `existing_only` adds such a topic as
+	// a new one.
+	RemoveTopics []string `protobuf:"bytes,3,rep,name=remove_topics,json=removeTopics,proto3" json:"remove_topics,omitempty"`
+	// A change of one unfinished job, in a topic that the caller may describe. Not with other changes.
+	//
+	// Types that are valid to be assigned to JobChange:
+	//
+	//	*AlterQueueRequest_HastenJob
+	//	*AlterQueueRequest_RejectJob
+	JobChange     isAlterQueueRequest_JobChange `protobuf_oneof:"job_change"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AlterQueueRequest) Reset() {
 	*x = AlterQueueRequest{}
-	mi := &file_flotilla_v1_queue_proto_msgTypes[17]
+	mi := &file_flotilla_v1_queue_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1646,7 +1955,7 @@ func (x *AlterQueueRequest) String() string {
 func (*AlterQueueRequest) ProtoMessage() {}
 
 func (x *AlterQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_queue_proto_msgTypes[17]
+	mi := &file_flotilla_v1_queue_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1659,7 +1968,7 @@ func (x *AlterQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AlterQueueRequest.ProtoReflect.Descriptor instead.
 func (*AlterQueueRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_queue_proto_rawDescGZIP(), []int{17}
+	return file_flotilla_v1_queue_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *AlterQueueRequest) GetQueue() string {
@@ -1683,18 +1992,63 @@ func (x *AlterQueueRequest) GetRemoveTopics() []string {
 	return nil
 }
 
+func (x *AlterQueueRequest) GetJobChange() isAlterQueueRequest_JobChange {
+	if x != nil {
+		return x.JobChange
+	}
+	return nil
+}
+
+func (x *AlterQueueRequest) GetHastenJob() *JobPosition {
+	if x != nil {
+		if x, ok := x.JobChange.(*AlterQueueRequest_HastenJob); ok {
+			return x.HastenJob
+		}
+	}
+	return nil
+}
+
+func (x *AlterQueueRequest) GetRejectJob() *JobPosition {
+	if x != nil {
+		if x, ok := x.JobChange.(*AlterQueueRequest_RejectJob); ok {
+			return x.RejectJob
+		}
+	}
+	return nil
+}
+
+type isAlterQueueRequest_JobChange interface {
+	isAlterQueueRequest_JobChange()
+}
+
+type AlterQueueRequest_HastenJob struct {
+	// The job no longer waits for a retry or for its time. It must be neither in flight nor dead.
+	HastenJob *JobPosition `protobuf:"bytes,4,opt,name=hasten_job,json=hastenJob,proto3,oneof"`
+}
+
+type AlterQueueRequest_RejectJob struct {
+	// The job is dead at once. If it is in flight, its worker's outcome is stale.
+	RejectJob *JobPosition `protobuf:"bytes,5,opt,name=reject_job,json=rejectJob,proto3,oneof"`
+}
+
+func (*AlterQueueRequest_HastenJob) isAlterQueueRequest_JobChange() {}
+
+func (*AlterQueueRequest_RejectJob) isAlterQueueRequest_JobChange() {}
+
 // The queue is changed.
 type AlterQueueResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Its settings, with the defaults filled in.
-	Settings      *QueueSettings `protobuf:"bytes,1,opt,name=settings,proto3" json:"settings,omitempty"`
+	Settings *QueueSettings `protobuf:"bytes,1,opt,name=settings,proto3" json:"settings,omitempty"`
+	// The job after its change. Absent from older brokers, which ignore `job_change`.
+	Job           *UnfinishedJob `protobuf:"bytes,2,opt,name=job,proto3" json:"job,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AlterQueueResponse) Reset() {
 	*x = AlterQueueResponse{}
-	mi := &file_flotilla_v1_queue_proto_msgTypes[18]
+	mi := &file_flotilla_v1_queue_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1706,7 +2060,7 @@ func (x *AlterQueueResponse) String() string {
 func (*AlterQueueResponse) ProtoMessage() {}
 
 func (x *AlterQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_queue_proto_msgTypes[18]
+	mi := &file_flotilla_v1_queue_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1719,12 +2073,19 @@ func (x *AlterQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AlterQueueResponse.ProtoReflect.Descriptor instead.
 func (*AlterQueueResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_queue_proto_rawDescGZIP(), []int{18}
+	return file_flotilla_v1_queue_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *AlterQueueResponse) GetSettings() *QueueSettings {
 	if x != nil {
 		return x.Settings
+	}
+	return nil
+}
+
+func (x *AlterQueueResponse) GetJob() *UnfinishedJob {
+	if x != nil {
+		return x.Job
 	}
 	return nil
 }
@@ -1742,7 +2103,7 @@ type RedriveQueueRequest struct {
 
 func (x *RedriveQueueRequest) Reset() {
 	*x = RedriveQueueRequest{}
-	mi := &file_flotilla_v1_queue_proto_msgTypes[19]
+	mi := &file_flotilla_v1_queue_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1754,7 +2115,7 @@ func (x *RedriveQueueRequest) String() string {
 func (*RedriveQueueRequest) ProtoMessage() {}
 
 func (x *RedriveQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_queue_proto_msgTypes[19]
+	mi := &file_flotilla_v1_queue_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1767,7 +2128,7 @@ func (x *RedriveQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveQueueRequest.ProtoReflect.Descriptor instead.
 func (*RedriveQueueRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_queue_proto_rawDescGZIP(), []int{19}
+	return file_flotilla_v1_queue_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RedriveQueueRequest) GetQueue() string {
@@ -1795,7 +2156,7 @@ type RedriveQueueResponse struct {
 
 func (x *RedriveQueueResponse) Reset() {
 	*x = RedriveQueueResponse{}
-	mi := &file_flotilla_v1_queue_proto_msgTypes[20]
+	mi := &file_flotilla_v1_queue_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1807,7 +2168,7 @@ func (x *RedriveQueueResponse) String() string {
 func (*RedriveQueueResponse) ProtoMessage() {}
 
 func (x *RedriveQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_queue_proto_msgTypes[20]
+	mi := &file_flotilla_v1_queue_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1820,7 +2181,7 @@ func (x *RedriveQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveQueueResponse.ProtoReflect.Descriptor instead.
 func (*RedriveQueueResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_queue_proto_rawDescGZIP(), []int{20}
+	return file_flotilla_v1_queue_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RedriveQueueResponse) GetRedriven() int64 {
@@ -1835,7 +2196,7 @@ type DeleteQueueRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The queue. Required.
 	Queue string `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
-	// Deletes it although it has workers. Their next Take creates it again.
+	// Deletes it although it has workers. Their next Take creates it again, unless it has `existing_only`.
 	Force         bool `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1843,7 +2204,7 @@ type DeleteQueueRequest struct {
 
 func (x *DeleteQueueRequest) Reset() {
 	*x = DeleteQueueRequest{}
-	mi := &file_flotilla_v1_queue_proto_msgTypes[21]
+	mi := &file_flotilla_v1_queue_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1855,7 +2216,7 @@ func (x *DeleteQueueRequest) String() string {
 func (*DeleteQueueRequest) ProtoMessage() {}
 
 func (x *DeleteQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_queue_proto_msgTypes[21]
+	mi := &file_flotilla_v1_queue_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1868,7 +2229,7 @@ func (x *DeleteQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteQueueRequest.ProtoReflect.Descriptor instead.
 func (*DeleteQueueRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_queue_proto_rawDescGZIP(), []int{21}
+	return file_flotilla_v1_queue_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *DeleteQueueRequest) GetQueue() string {
@@ -1894,7 +2255,7 @@ type DeleteQueueResponse struct {
 
 func (x *DeleteQueueResponse) Reset() {
 	*x = DeleteQueueResponse{}
-	mi := &file_flotilla_v1_queue_proto_msgTypes[22]
+	mi := &file_flotilla_v1_queue_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1906,7 +2267,7 @@ func (x *DeleteQueueResponse) String() string {
 func (*DeleteQueueResponse) ProtoMessage() {}
 
 func (x *DeleteQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_queue_proto_msgTypes[22]
+	mi := &file_flotilla_v1_queue_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1919,7 +2280,7 @@ func (x *DeleteQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteQueueResponse.ProtoReflect.Descriptor instead.
 func (*DeleteQueueResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_queue_proto_rawDescGZIP(), []int{22}
+	return file_flotilla_v1_queue_proto_rawDescGZIP(), []int{25}
 }
 
 // A queue's state, without its leases. Backups store this message.
@@ -1946,7 +2307,7 @@ type QueueState struct {
 
 func (x *QueueState) Reset() {
 	*x = QueueState{}
-	mi := &file_flotilla_v1_queue_proto_msgTypes[23]
+	mi := &file_flotilla_v1_queue_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1958,7 +2319,7 @@ func (x *QueueState) String() string {
 func (*QueueState) ProtoMessage() {}
 
 func (x *QueueState) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_queue_proto_msgTypes[23]
+	mi := &file_flotilla_v1_queue_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1971,7 +2332,7 @@ func (x *QueueState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueState.ProtoReflect.Descriptor instead.
 func (*QueueState) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_queue_proto_rawDescGZIP(), []int{23}
+	return file_flotilla_v1_queue_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *QueueState) GetQueue() string {
@@ -2044,7 +2405,7 @@ type QueueSourceState struct {
 
 func (x *QueueSourceState) Reset() {
 	*x = QueueSourceState{}
-	mi := &file_flotilla_v1_queue_proto_msgTypes[24]
+	mi := &file_flotilla_v1_queue_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2056,7 +2417,7 @@ func (x *QueueSourceState) String() string {
 func (*QueueSourceState) ProtoMessage() {}
 
 func (x *QueueSourceState) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_queue_proto_msgTypes[24]
+	mi := &file_flotilla_v1_queue_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2069,7 +2430,7 @@ func (x *QueueSourceState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueSourceState.ProtoReflect.Descriptor instead.
 func (*QueueSourceState) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_queue_proto_rawDescGZIP(), []int{24}
+	return file_flotilla_v1_queue_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *QueueSourceState) GetTopic() string {
@@ -2137,7 +2498,7 @@ type QueueJobState struct {
 
 func (x *QueueJobState) Reset() {
 	*x = QueueJobState{}
-	mi := &file_flotilla_v1_queue_proto_msgTypes[25]
+	mi := &file_flotilla_v1_queue_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2149,7 +2510,7 @@ func (x *QueueJobState) String() string {
 func (*QueueJobState) ProtoMessage() {}
 
 func (x *QueueJobState) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_queue_proto_msgTypes[25]
+	mi := &file_flotilla_v1_queue_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2162,7 +2523,7 @@ func (x *QueueJobState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueJobState.ProtoReflect.Descriptor instead.
 func (*QueueJobState) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_queue_proto_rawDescGZIP(), []int{25}
+	return file_flotilla_v1_queue_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *QueueJobState) GetSource() int32 {
@@ -2225,7 +2586,7 @@ type ExportQueueRequest struct {
 
 func (x *ExportQueueRequest) Reset() {
 	*x = ExportQueueRequest{}
-	mi := &file_flotilla_v1_queue_proto_msgTypes[26]
+	mi := &file_flotilla_v1_queue_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2237,7 +2598,7 @@ func (x *ExportQueueRequest) String() string {
 func (*ExportQueueRequest) ProtoMessage() {}
 
 func (x *ExportQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_queue_proto_msgTypes[26]
+	mi := &file_flotilla_v1_queue_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2250,7 +2611,7 @@ func (x *ExportQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportQueueRequest.ProtoReflect.Descriptor instead.
 func (*ExportQueueRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_queue_proto_rawDescGZIP(), []int{26}
+	return file_flotilla_v1_queue_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ExportQueueRequest) GetQueue() string {
@@ -2271,7 +2632,7 @@ type ExportQueueResponse struct {
 
 func (x *ExportQueueResponse) Reset() {
 	*x = ExportQueueResponse{}
-	mi := &file_flotilla_v1_queue_proto_msgTypes[27]
+	mi := &file_flotilla_v1_queue_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2283,7 +2644,7 @@ func (x *ExportQueueResponse) String() string {
 func (*ExportQueueResponse) ProtoMessage() {}
 
 func (x *ExportQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_queue_proto_msgTypes[27]
+	mi := &file_flotilla_v1_queue_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2296,7 +2657,7 @@ func (x *ExportQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportQueueResponse.ProtoReflect.Descriptor instead.
 func (*ExportQueueResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_queue_proto_rawDescGZIP(), []int{27}
+	return file_flotilla_v1_queue_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ExportQueueResponse) GetState() *QueueState {
@@ -2321,7 +2682,7 @@ type ImportQueueRequest struct {
 
 func (x *ImportQueueRequest) Reset() {
 	*x = ImportQueueRequest{}
-	mi := &file_flotilla_v1_queue_proto_msgTypes[28]
+	mi := &file_flotilla_v1_queue_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2333,7 +2694,7 @@ func (x *ImportQueueRequest) String() string {
 func (*ImportQueueRequest) ProtoMessage() {}
 
 func (x *ImportQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_queue_proto_msgTypes[28]
+	mi := &file_flotilla_v1_queue_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2346,7 +2707,7 @@ func (x *ImportQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportQueueRequest.ProtoReflect.Descriptor instead.
 func (*ImportQueueRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_queue_proto_rawDescGZIP(), []int{28}
+	return file_flotilla_v1_queue_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ImportQueueRequest) GetState() *QueueState {
@@ -2379,7 +2740,7 @@ type ImportQueueResponse struct {
 
 func (x *ImportQueueResponse) Reset() {
 	*x = ImportQueueResponse{}
-	mi := &file_flotilla_v1_queue_proto_msgTypes[29]
+	mi := &file_flotilla_v1_queue_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2391,7 +2752,7 @@ func (x *ImportQueueResponse) String() string {
 func (*ImportQueueResponse) ProtoMessage() {}
 
 func (x *ImportQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_queue_proto_msgTypes[29]
+	mi := &file_flotilla_v1_queue_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2404,7 +2765,7 @@ func (x *ImportQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportQueueResponse.ProtoReflect.Descriptor instead.
 func (*ImportQueueResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_queue_proto_rawDescGZIP(), []int{29}
+	return file_flotilla_v1_queue_proto_rawDescGZIP(), []int{32}
 }
 
 var File_flotilla_v1_queue_proto protoreflect.FileDescriptor
@@ -2418,7 +2779,7 @@ const file_flotilla_v1_queue_proto_rawDesc = "" +
 	"\x0eretry_delay_ms\x18\x03 \x01(\x03R\fretryDelayMs\x12+\n" +
 	"\x12retry_delay_ms_max\x18\x04 \x01(\x03R\x0fretryDelayMsMax\x12*\n" +
 	"\x11dead_letter_topic\x18\x05 \x01(\tR\x0fdeadLetterTopic\x12\"\n" +
-	"\rin_flight_max\x18\x06 \x01(\x05R\vinFlightMax\"\x8e\x03\n" +
+	"\rin_flight_max\x18\x06 \x01(\x05R\vinFlightMax\"\xb3\x03\n" +
 	"\vTakeRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x16\n" +
 	"\x06topics\x18\x02 \x03(\tR\x06topics\x12\x19\n" +
@@ -2432,7 +2793,8 @@ const file_flotilla_v1_queue_proto_rawDesc = "" +
 	"\n" +
 	"concurrent\x18\n" +
 	" \x01(\bR\n" +
-	"concurrentB\x0e\n" +
+	"concurrent\x12#\n" +
+	"\rexisting_only\x18\v \x01(\bR\fexistingOnlyB\x0e\n" +
 	"\f_max_wait_ms\"\x9e\x01\n" +
 	"\fTakeResponse\x12$\n" +
 	"\x04jobs\x18\x01 \x03(\v2\x10.flotilla.v1.JobR\x04jobs\x124\n" +
@@ -2478,9 +2840,24 @@ const file_flotilla_v1_queue_proto_rawDesc = "" +
 	"\n" +
 	"request_id\x18\x05 \x01(\tR\trequestId\"M\n" +
 	"\x13CreateQueueResponse\x126\n" +
-	"\bsettings\x18\x01 \x01(\v2\x1a.flotilla.v1.QueueSettingsR\bsettings\"'\n" +
+	"\bsettings\x18\x01 \x01(\v2\x1a.flotilla.v1.QueueSettingsR\bsettings\"y\n" +
 	"\x0fGetQueueRequest\x12\x14\n" +
-	"\x05queue\x18\x01 \x01(\tR\x05queue\"\x89\x03\n" +
+	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x19\n" +
+	"\bjobs_max\x18\x02 \x01(\x05R\ajobsMax\x125\n" +
+	"\n" +
+	"job_status\x18\x03 \x01(\x0e2\x16.flotilla.v1.JobStatusR\tjobStatus\"Y\n" +
+	"\vJobPosition\x12\x14\n" +
+	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1c\n" +
+	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x16\n" +
+	"\x06offset\x18\x03 \x01(\x03R\x06offset\"\xc2\x01\n" +
+	"\rUnfinishedJob\x124\n" +
+	"\bposition\x18\x01 \x01(\v2\x18.flotilla.v1.JobPositionR\bposition\x12.\n" +
+	"\x06status\x18\x02 \x01(\x0e2\x16.flotilla.v1.JobStatusR\x06status\x12'\n" +
+	"\x0ffailed_attempts\x18\x03 \x01(\x05R\x0efailedAttempts\x12\"\n" +
+	"\rnot_before_ms\x18\x04 \x01(\x03R\vnotBeforeMs\"^\n" +
+	"\x0eUnfinishedJobs\x12.\n" +
+	"\x04jobs\x18\x01 \x03(\v2\x1a.flotilla.v1.UnfinishedJobR\x04jobs\x12\x1c\n" +
+	"\ttruncated\x18\x02 \x01(\bR\ttruncated\"\x89\x03\n" +
 	"\vQueueCounts\x12\x14\n" +
 	"\x05ready\x18\x01 \x01(\x03R\x05ready\x12\x1b\n" +
 	"\tin_flight\x18\x02 \x01(\x03R\binFlight\x12(\n" +
@@ -2501,7 +2878,7 @@ const file_flotilla_v1_queue_proto_rawDesc = "" +
 	"\n" +
 	"QueueTopic\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x120\n" +
-	"\x06counts\x18\x02 \x01(\v2\x18.flotilla.v1.QueueCountsR\x06counts\"\xec\x02\n" +
+	"\x06counts\x18\x02 \x01(\v2\x18.flotilla.v1.QueueCountsR\x06counts\"\xa9\x03\n" +
 	"\x10GetQueueResponse\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x126\n" +
 	"\bsettings\x18\x02 \x01(\v2\x1a.flotilla.v1.QueueSettingsR\bsettings\x120\n" +
@@ -2512,7 +2889,10 @@ const file_flotilla_v1_queue_proto_rawDesc = "" +
 	"\x13coordinator_node_id\x18\a \x01(\x05R\x11coordinatorNodeId\x12\x1e\n" +
 	"\n" +
 	"incomplete\x18\b \x01(\bR\n" +
-	"incomplete\"p\n" +
+	"incomplete\x12;\n" +
+	"\n" +
+	"unfinished\x18\t \x01(\v2\x1b.flotilla.v1.UnfinishedJobsR\n" +
+	"unfinished\"p\n" +
 	"\x11ListQueuesRequest\x12\x1f\n" +
 	"\vname_prefix\x18\x01 \x01(\tR\n" +
 	"namePrefix\x12\x1b\n" +
@@ -2526,13 +2906,20 @@ const file_flotilla_v1_queue_proto_rawDesc = "" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12-\n" +
 	"\x05order\x18\x02 \x01(\x0e2\x17.flotilla.v1.QueueOrderR\x05order\x12\x16\n" +
 	"\x06topics\x18\x03 \x03(\tR\x06topics\x120\n" +
-	"\x06counts\x18\x04 \x01(\v2\x18.flotilla.v1.QueueCountsR\x06counts\"\x86\x01\n" +
+	"\x06counts\x18\x04 \x01(\v2\x18.flotilla.v1.QueueCountsR\x06counts\"\x8a\x02\n" +
 	"\x11AlterQueueRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x126\n" +
 	"\bsettings\x18\x02 \x01(\v2\x1a.flotilla.v1.QueueSettingsR\bsettings\x12#\n" +
-	"\rremove_topics\x18\x03 \x03(\tR\fremoveTopics\"L\n" +
+	"\rremove_topics\x18\x03 \x03(\tR\fremoveTopics\x129\n" +
+	"\n" +
+	"hasten_job\x18\x04 \x01(\v2\x18.flotilla.v1.JobPositionH\x00R\thastenJob\x129\n" +
+	"\n" +
+	"reject_job\x18\x05 \x01(\v2\x18.flotilla.v1.JobPositionH\x00R\trejectJobB\f\n" +
+	"\n" +
+	"job_change\"z\n" +
 	"\x12AlterQueueResponse\x126\n" +
-	"\bsettings\x18\x01 \x01(\v2\x1a.flotilla.v1.QueueSettingsR\bsettings\"D\n" +
+	"\bsettings\x18\x01 \x01(\v2\x1a.flotilla.v1.QueueSettingsR\bsettings\x12,\n" +
+	"\x03job\x18\x02 \x01(\v2\x1a.flotilla.v1.UnfinishedJobR\x03job\"D\n" +
 	"\x13RedriveQueueRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x17\n" +
 	"\adry_run\x18\x02 \x01(\bR\x06dryRun\"2\n" +
@@ -2591,14 +2978,22 @@ const file_flotilla_v1_queue_proto_rawDesc = "" +
 	"\rOutcomeResult\x12\x1e\n" +
 	"\x1aOUTCOME_RESULT_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16OUTCOME_RESULT_APPLIED\x10\x01\x12\x18\n" +
-	"\x14OUTCOME_RESULT_STALE\x10\x02*\xe8\x01\n" +
+	"\x14OUTCOME_RESULT_STALE\x10\x02*\x90\x02\n" +
 	"\x0fQueueNoticeKind\x12!\n" +
 	"\x1dQUEUE_NOTICE_KIND_UNSPECIFIED\x10\x00\x12\x1f\n" +
 	"\x1bQUEUE_NOTICE_KIND_JOBS_LOST\x10\x01\x12\x1a\n" +
 	"\x16QUEUE_NOTICE_KIND_FULL\x10\x02\x12*\n" +
 	"&QUEUE_NOTICE_KIND_DEAD_LETTERS_BLOCKED\x10\x03\x12$\n" +
 	" QUEUE_NOTICE_KIND_NOT_RECEIVABLE\x10\x04\x12#\n" +
-	"\x1fQUEUE_NOTICE_KIND_TOPIC_MISSING\x10\x052\x92\x06\n" +
+	"\x1fQUEUE_NOTICE_KIND_TOPIC_MISSING\x10\x05\x12&\n" +
+	"\"QUEUE_NOTICE_KIND_OPEN_TRANSACTION\x10\x06*\xad\x01\n" +
+	"\tJobStatus\x12\x1a\n" +
+	"\x16JOB_STATUS_UNSPECIFIED\x10\x00\x12\x14\n" +
+	"\x10JOB_STATUS_READY\x10\x01\x12\x18\n" +
+	"\x14JOB_STATUS_IN_FLIGHT\x10\x02\x12\x1f\n" +
+	"\x1bJOB_STATUS_WAITING_FOR_TIME\x10\x03\x12\x1e\n" +
+	"\x1aJOB_STATUS_WAITING_FOR_KEY\x10\x04\x12\x13\n" +
+	"\x0fJOB_STATUS_DEAD\x10\x052\x92\x06\n" +
 	"\fQueueService\x12;\n" +
 	"\x04Take\x12\x18.flotilla.v1.TakeRequest\x1a\x19.flotilla.v1.TakeResponse\x12A\n" +
 	"\x06Settle\x12\x1a.flotilla.v1.SettleRequest\x1a\x1b.flotilla.v1.SettleResponse\x12P\n" +
@@ -2627,103 +3022,115 @@ func file_flotilla_v1_queue_proto_rawDescGZIP() []byte {
 	return file_flotilla_v1_queue_proto_rawDescData
 }
 
-var file_flotilla_v1_queue_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_flotilla_v1_queue_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
+var file_flotilla_v1_queue_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
+var file_flotilla_v1_queue_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
 var file_flotilla_v1_queue_proto_goTypes = []any{
 	(QueueOrder)(0),              // 0: flotilla.v1.QueueOrder
 	(OutcomeKind)(0),             // 1: flotilla.v1.OutcomeKind
 	(OutcomeResult)(0),           // 2: flotilla.v1.OutcomeResult
 	(QueueNoticeKind)(0),         // 3: flotilla.v1.QueueNoticeKind
-	(*QueueSettings)(nil),        // 4: flotilla.v1.QueueSettings
-	(*TakeRequest)(nil),          // 5: flotilla.v1.TakeRequest
-	(*TakeResponse)(nil),         // 6: flotilla.v1.TakeResponse
-	(*Job)(nil),                  // 7: flotilla.v1.Job
-	(*Outcome)(nil),              // 8: flotilla.v1.Outcome
-	(*QueueNotice)(nil),          // 9: flotilla.v1.QueueNotice
-	(*SettleRequest)(nil),        // 10: flotilla.v1.SettleRequest
-	(*SettleResponse)(nil),       // 11: flotilla.v1.SettleResponse
-	(*CreateQueueRequest)(nil),   // 12: flotilla.v1.CreateQueueRequest
-	(*CreateQueueResponse)(nil),  // 13: flotilla.v1.CreateQueueResponse
-	(*GetQueueRequest)(nil),      // 14: flotilla.v1.GetQueueRequest
-	(*QueueCounts)(nil),          // 15: flotilla.v1.QueueCounts
-	(*QueueTopic)(nil),           // 16: flotilla.v1.QueueTopic
-	(*GetQueueResponse)(nil),     // 17: flotilla.v1.GetQueueResponse
-	(*ListQueuesRequest)(nil),    // 18: flotilla.v1.ListQueuesRequest
-	(*ListQueuesResponse)(nil),   // 19: flotilla.v1.ListQueuesResponse
-	(*QueueSummary)(nil),         // 20: flotilla.v1.QueueSummary
-	(*AlterQueueRequest)(nil),    // 21: flotilla.v1.AlterQueueRequest
-	(*AlterQueueResponse)(nil),   // 22: flotilla.v1.AlterQueueResponse
-	(*RedriveQueueRequest)(nil),  // 23: flotilla.v1.RedriveQueueRequest
-	(*RedriveQueueResponse)(nil), // 24: flotilla.v1.RedriveQueueResponse
-	(*DeleteQueueRequest)(nil),   // 25: flotilla.v1.DeleteQueueRequest
-	(*DeleteQueueResponse)(nil),  // 26: flotilla.v1.DeleteQueueResponse
-	(*QueueState)(nil),           // 27: flotilla.v1.QueueState
-	(*QueueSourceState)(nil),     // 28: flotilla.v1.QueueSourceState
-	(*QueueJobState)(nil),        // 29: flotilla.v1.QueueJobState
-	(*ExportQueueRequest)(nil),   // 30: flotilla.v1.ExportQueueRequest
-	(*ExportQueueResponse)(nil),  // 31: flotilla.v1.ExportQueueResponse
-	(*ImportQueueRequest)(nil),   // 32: flotilla.v1.ImportQueueRequest
-	(*ImportQueueResponse)(nil),  // 33: flotilla.v1.ImportQueueResponse
-	(*StartPosition)(nil),        // 34: flotilla.v1.StartPosition
-	(*Header)(nil),               // 35: flotilla.v1.Header
+	(JobStatus)(0),               // 4: flotilla.v1.JobStatus
+	(*QueueSettings)(nil),        // 5: flotilla.v1.QueueSettings
+	(*TakeRequest)(nil),          // 6: flotilla.v1.TakeRequest
+	(*TakeResponse)(nil),         // 7: flotilla.v1.TakeResponse
+	(*Job)(nil),                  // 8: flotilla.v1.Job
+	(*Outcome)(nil),              // 9: flotilla.v1.Outcome
+	(*QueueNotice)(nil),          // 10: flotilla.v1.QueueNotice
+	(*SettleRequest)(nil),        // 11: flotilla.v1.SettleRequest
+	(*SettleResponse)(nil),       // 12: flotilla.v1.SettleResponse
+	(*CreateQueueRequest)(nil),   // 13: flotilla.v1.CreateQueueRequest
+	(*CreateQueueResponse)(nil),  // 14: flotilla.v1.CreateQueueResponse
+	(*GetQueueRequest)(nil),      // 15: flotilla.v1.GetQueueRequest
+	(*JobPosition)(nil),          // 16: flotilla.v1.JobPosition
+	(*UnfinishedJob)(nil),        // 17: flotilla.v1.UnfinishedJob
+	(*UnfinishedJobs)(nil),       // 18: flotilla.v1.UnfinishedJobs
+	(*QueueCounts)(nil),          // 19: flotilla.v1.QueueCounts
+	(*QueueTopic)(nil),           // 20: flotilla.v1.QueueTopic
+	(*GetQueueResponse)(nil),     // 21: flotilla.v1.GetQueueResponse
+	(*ListQueuesRequest)(nil),    // 22: flotilla.v1.ListQueuesRequest
+	(*ListQueuesResponse)(nil),   // 23: flotilla.v1.ListQueuesResponse
+	(*QueueSummary)(nil),         // 24: flotilla.v1.QueueSummary
+	(*AlterQueueRequest)(nil),    // 25: flotilla.v1.AlterQueueRequest
+	(*AlterQueueResponse)(nil),   // 26: flotilla.v1.AlterQueueResponse
+	(*RedriveQueueRequest)(nil),  // 27: flotilla.v1.RedriveQueueRequest
+	(*RedriveQueueResponse)(nil), // 28: flotilla.v1.RedriveQueueResponse
+	(*DeleteQueueRequest)(nil),   // 29: flotilla.v1.DeleteQueueRequest
+	(*DeleteQueueResponse)(nil),  // 30: flotilla.v1.DeleteQueueResponse
+	(*QueueState)(nil),           // 31: flotilla.v1.QueueState
+	(*QueueSourceState)(nil),     // 32: flotilla.v1.QueueSourceState
+	(*QueueJobState)(nil),        // 33: flotilla.v1.QueueJobState
+	(*ExportQueueRequest)(nil),   // 34: flotilla.v1.ExportQueueRequest
+	(*ExportQueueResponse)(nil),  // 35: flotilla.v1.ExportQueueResponse
+	(*ImportQueueRequest)(nil),   // 36: flotilla.v1.ImportQueueRequest
+	(*ImportQueueResponse)(nil),  // 37: flotilla.v1.ImportQueueResponse
+	(*StartPosition)(nil),        // 38: flotilla.v1.StartPosition
+	(*Header)(nil),               // 39: flotilla.v1.Header
 }
 var file_flotilla_v1_queue_proto_depIdxs = []int32{
 	0,  // 0: flotilla.v1.QueueSettings.order:type_name -> flotilla.v1.QueueOrder
-	8,  // 1: flotilla.v1.TakeRequest.outcomes:type_name -> flotilla.v1.Outcome
-	34, // 2: flotilla.v1.TakeRequest.start:type_name -> flotilla.v1.StartPosition
-	4,  // 3: flotilla.v1.TakeRequest.settings:type_name -> flotilla.v1.QueueSettings
-	7,  // 4: flotilla.v1.TakeResponse.jobs:type_name -> flotilla.v1.Job
+	9,  // 1: flotilla.v1.TakeRequest.outcomes:type_name -> flotilla.v1.Outcome
+	38, // 2: flotilla.v1.TakeRequest.start:type_name -> flotilla.v1.StartPosition
+	5,  // 3: flotilla.v1.TakeRequest.settings:type_name -> flotilla.v1.QueueSettings
+	8,  // 4: flotilla.v1.TakeResponse.jobs:type_name -> flotilla.v1.Job
 	2,  // 5: flotilla.v1.TakeResponse.results:type_name -> flotilla.v1.OutcomeResult
-	9,  // 6: flotilla.v1.TakeResponse.notices:type_name -> flotilla.v1.QueueNotice
-	35, // 7: flotilla.v1.Job.headers:type_name -> flotilla.v1.Header
+	10, // 6: flotilla.v1.TakeResponse.notices:type_name -> flotilla.v1.QueueNotice
+	39, // 7: flotilla.v1.Job.headers:type_name -> flotilla.v1.Header
 	1,  // 8: flotilla.v1.Outcome.kind:type_name -> flotilla.v1.OutcomeKind
 	3,  // 9: flotilla.v1.QueueNotice.kind:type_name -> flotilla.v1.QueueNoticeKind
-	8,  // 10: flotilla.v1.SettleRequest.outcomes:type_name -> flotilla.v1.Outcome
+	9,  // 10: flotilla.v1.SettleRequest.outcomes:type_name -> flotilla.v1.Outcome
 	2,  // 11: flotilla.v1.SettleResponse.results:type_name -> flotilla.v1.OutcomeResult
-	34, // 12: flotilla.v1.CreateQueueRequest.start:type_name -> flotilla.v1.StartPosition
-	4,  // 13: flotilla.v1.CreateQueueRequest.settings:type_name -> flotilla.v1.QueueSettings
-	4,  // 14: flotilla.v1.CreateQueueResponse.settings:type_name -> flotilla.v1.QueueSettings
-	15, // 15: flotilla.v1.QueueTopic.counts:type_name -> flotilla.v1.QueueCounts
-	4,  // 16: flotilla.v1.GetQueueResponse.settings:type_name -> flotilla.v1.QueueSettings
-	15, // 17: flotilla.v1.GetQueueResponse.counts:type_name -> flotilla.v1.QueueCounts
-	16, // 18: flotilla.v1.GetQueueResponse.topics:type_name -> flotilla.v1.QueueTopic
-	9,  // 19: flotilla.v1.GetQueueResponse.notices:type_name -> flotilla.v1.QueueNotice
-	20, // 20: flotilla.v1.ListQueuesResponse.queues:type_name -> flotilla.v1.QueueSummary
-	0,  // 21: flotilla.v1.QueueSummary.order:type_name -> flotilla.v1.QueueOrder
-	15, // 22: flotilla.v1.QueueSummary.counts:type_name -> flotilla.v1.QueueCounts
-	4,  // 23: flotilla.v1.AlterQueueRequest.settings:type_name -> flotilla.v1.QueueSettings
-	4,  // 24: flotilla.v1.AlterQueueResponse.settings:type_name -> flotilla.v1.QueueSettings
-	4,  // 25: flotilla.v1.QueueState.settings:type_name -> flotilla.v1.QueueSettings
-	16, // 26: flotilla.v1.QueueState.topics:type_name -> flotilla.v1.QueueTopic
-	28, // 27: flotilla.v1.QueueState.sources:type_name -> flotilla.v1.QueueSourceState
-	29, // 28: flotilla.v1.QueueState.jobs:type_name -> flotilla.v1.QueueJobState
-	27, // 29: flotilla.v1.ExportQueueResponse.state:type_name -> flotilla.v1.QueueState
-	27, // 30: flotilla.v1.ImportQueueRequest.state:type_name -> flotilla.v1.QueueState
-	5,  // 31: flotilla.v1.QueueService.Take:input_type -> flotilla.v1.TakeRequest
-	10, // 32: flotilla.v1.QueueService.Settle:input_type -> flotilla.v1.SettleRequest
-	12, // 33: flotilla.v1.QueueService.CreateQueue:input_type -> flotilla.v1.CreateQueueRequest
-	14, // 34: flotilla.v1.QueueService.GetQueue:input_type -> flotilla.v1.GetQueueRequest
-	18, // 35: flotilla.v1.QueueService.ListQueues:input_type -> flotilla.v1.ListQueuesRequest
-	21, // 36: flotilla.v1.QueueService.AlterQueue:input_type -> flotilla.v1.AlterQueueRequest
-	23, // 37: flotilla.v1.QueueService.RedriveQueue:input_type -> flotilla.v1.RedriveQueueRequest
-	25, // 38: flotilla.v1.QueueService.DeleteQueue:input_type -> flotilla.v1.DeleteQueueRequest
-	30, // 39: flotilla.v1.QueueService.ExportQueue:input_type -> flotilla.v1.ExportQueueRequest
-	32, // 40: flotilla.v1.QueueService.ImportQueue:input_type -> flotilla.v1.ImportQueueRequest
-	6,  // 41: flotilla.v1.QueueService.Take:output_type -> flotilla.v1.TakeResponse
-	11, // 42: flotilla.v1.QueueService.Settle:output_type -> flotilla.v1.SettleResponse
-	13, // 43: flotilla.v1.QueueService.CreateQueue:output_type -> flotilla.v1.CreateQueueResponse
-	17, // 44: flotilla.v1.QueueService.GetQueue:output_type -> flotilla.v1.GetQueueResponse
-	19, // 45: flotilla.v1.QueueService.ListQueues:output_type -> flotilla.v1.ListQueuesResponse
-	22, // 46: flotilla.v1.QueueService.AlterQueue:output_type -> flotilla.v1.AlterQueueResponse
-	24, // 47: flotilla.v1.QueueService.RedriveQueue:output_type -> flotilla.v1.RedriveQueueResponse
-	26, // 48: flotilla.v1.QueueService.DeleteQueue:output_type -> flotilla.v1.DeleteQueueResponse
-	31, // 49: flotilla.v1.QueueService.ExportQueue:output_type -> flotilla.v1.ExportQueueResponse
-	33, // 50: flotilla.v1.QueueService.ImportQueue:output_type -> flotilla.v1.ImportQueueResponse
-	41, // [41:51] is the sub-list for method output_type
-	31, // [31:41] is the sub-list for method input_type
-	31, // [31:31] is the sub-list for extension type_name
-	31, // [31:31] is the sub-list for extension extendee
-	0,  // [0:31] is the sub-list for field type_name
+	38, // 12: flotilla.v1.CreateQueueRequest.start:type_name -> flotilla.v1.StartPosition
+	5,  // 13: flotilla.v1.CreateQueueRequest.settings:type_name -> flotilla.v1.QueueSettings
+	5,  // 14: flotilla.v1.CreateQueueResponse.settings:type_name -> flotilla.v1.QueueSettings
+	4,  // 15: flotilla.v1.GetQueueRequest.job_status:type_name -> flotilla.v1.JobStatus
+	16, // 16: flotilla.v1.UnfinishedJob.position:type_name -> flotilla.v1.JobPosition
+	4,  // 17: flotilla.v1.UnfinishedJob.status:type_name -> flotilla.v1.JobStatus
+	17, // 18: flotilla.v1.UnfinishedJobs.jobs:type_name -> flotilla.v1.UnfinishedJob
+	19, // 19: flotilla.v1.QueueTopic.counts:type_name -> flotilla.v1.QueueCounts
+	5,  // 20: flotilla.v1.GetQueueResponse.settings:type_name -> flotilla.v1.QueueSettings
+	19, // 21: flotilla.v1.GetQueueResponse.counts:type_name -> flotilla.v1.QueueCounts
+	20, // 22: flotilla.v1.GetQueueResponse.topics:type_name -> flotilla.v1.QueueTopic
+	10, // 23: flotilla.v1.GetQueueResponse.notices:type_name -> flotilla.v1.QueueNotice
+	18, // 24: flotilla.v1.GetQueueResponse.unfinished:type_name -> flotilla.v1.UnfinishedJobs
+	24, // 25: flotilla.v1.ListQueuesResponse.queues:type_name -> flotilla.v1.QueueSummary
+	0,  // 26: flotilla.v1.QueueSummary.order:type_name -> flotilla.v1.QueueOrder
+	19, // 27: flotilla.v1.QueueSummary.counts:type_name -> flotilla.v1.QueueCounts
+	5,  // 28: flotilla.v1.AlterQueueRequest.settings:type_name -> flotilla.v1.QueueSettings
+	16, // 29: flotilla.v1.AlterQueueRequest.hasten_job:type_name -> flotilla.v1.JobPosition
+	16, // 30: flotilla.v1.AlterQueueRequest.reject_job:type_name -> flotilla.v1.JobPosition
+	5,  // 31: flotilla.v1.AlterQueueResponse.settings:type_name -> flotilla.v1.QueueSettings
+	17, // 32: flotilla.v1.AlterQueueResponse.job:type_name -> flotilla.v1.UnfinishedJob
+	5,  // 33: flotilla.v1.QueueState.settings:type_name -> flotilla.v1.QueueSettings
+	20, // 34: flotilla.v1.QueueState.topics:type_name -> flotilla.v1.QueueTopic
+	32, // 35: flotilla.v1.QueueState.sources:type_name -> flotilla.v1.QueueSourceState
+	33, // 36: flotilla.v1.QueueState.jobs:type_name -> flotilla.v1.QueueJobState
+	31, // 37: flotilla.v1.ExportQueueResponse.state:type_name -> flotilla.v1.QueueState
+	31, // 38: flotilla.v1.ImportQueueRequest.state:type_name -> flotilla.v1.QueueState
+	6,  // 39: flotilla.v1.QueueService.Take:input_type -> flotilla.v1.TakeRequest
+	11, // 40: flotilla.v1.QueueService.Settle:input_type -> flotilla.v1.SettleRequest
+	13, // 41: flotilla.v1.QueueService.CreateQueue:input_type -> flotilla.v1.CreateQueueRequest
+	15, // 42: flotilla.v1.QueueService.GetQueue:input_type -> flotilla.v1.GetQueueRequest
+	22, // 43: flotilla.v1.QueueService.ListQueues:input_type -> flotilla.v1.ListQueuesRequest
+	25, // 44: flotilla.v1.QueueService.AlterQueue:input_type -> flotilla.v1.AlterQueueRequest
+	27, // 45: flotilla.v1.QueueService.RedriveQueue:input_type -> flotilla.v1.RedriveQueueRequest
+	29, // 46: flotilla.v1.QueueService.DeleteQueue:input_type -> flotilla.v1.DeleteQueueRequest
+	34, // 47: flotilla.v1.QueueService.ExportQueue:input_type -> flotilla.v1.ExportQueueRequest
+	36, // 48: flotilla.v1.QueueService.ImportQueue:input_type -> flotilla.v1.ImportQueueRequest
+	7,  // 49: flotilla.v1.QueueService.Take:output_type -> flotilla.v1.TakeResponse
+	12, // 50: flotilla.v1.QueueService.Settle:output_type -> flotilla.v1.SettleResponse
+	14, // 51: flotilla.v1.QueueService.CreateQueue:output_type -> flotilla.v1.CreateQueueResponse
+	21, // 52: flotilla.v1.QueueService.GetQueue:output_type -> flotilla.v1.GetQueueResponse
+	23, // 53: flotilla.v1.QueueService.ListQueues:output_type -> flotilla.v1.ListQueuesResponse
+	26, // 54: flotilla.v1.QueueService.AlterQueue:output_type -> flotilla.v1.AlterQueueResponse
+	28, // 55: flotilla.v1.QueueService.RedriveQueue:output_type -> flotilla.v1.RedriveQueueResponse
+	30, // 56: flotilla.v1.QueueService.DeleteQueue:output_type -> flotilla.v1.DeleteQueueResponse
+	35, // 57: flotilla.v1.QueueService.ExportQueue:output_type -> flotilla.v1.ExportQueueResponse
+	37, // 58: flotilla.v1.QueueService.ImportQueue:output_type -> flotilla.v1.ImportQueueResponse
+	49, // [49:59] is the sub-list for method output_type
+	39, // [39:49] is the sub-list for method input_type
+	39, // [39:39] is the sub-list for extension type_name
+	39, // [39:39] is the sub-list for extension extendee
+	0,  // [0:39] is the sub-list for field type_name
 }
 
 func init() { file_flotilla_v1_queue_proto_init() }
@@ -2736,13 +3143,17 @@ func file_flotilla_v1_queue_proto_init() {
 	file_flotilla_v1_queue_proto_msgTypes[1].OneofWrappers = []any{}
 	file_flotilla_v1_queue_proto_msgTypes[3].OneofWrappers = []any{}
 	file_flotilla_v1_queue_proto_msgTypes[4].OneofWrappers = []any{}
+	file_flotilla_v1_queue_proto_msgTypes[20].OneofWrappers = []any{
+		(*AlterQueueRequest_HastenJob)(nil),
+		(*AlterQueueRequest_RejectJob)(nil),
+	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_flotilla_v1_queue_proto_rawDesc), len(file_flotilla_v1_queue_proto_rawDesc)),
-			NumEnums:      4,
-			NumMessages:   30,
+			NumEnums:      5,
+			NumMessages:   33,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

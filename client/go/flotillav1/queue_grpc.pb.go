@@ -61,13 +61,15 @@ const (
 //
 //	A record with the header `flotilla-not-before` is delivered no earlier than that time, by the coordinator's clock.
 //	The value is text: milliseconds since 1970-01-01 UTC, or RFC 3339. A record with any other value becomes a dead
-//	letter, and so does one whose number looks like seconds.
+//	letter. So does one whose number looks like seconds or microseconds, or that retention would delete before its time.
 //
 // Dead letters
 //
 //	A job that is rejected, or has failed `deliveries_max` times, is written once to the dead-letter topic, in a
 //	transaction. The dead letter is the whole record with these headers added, all as text:
 //
+//	  flotilla-dead-letter-topic
+//	                        the topic that the letter was written to
 //	  flotilla-queue        the queue
 //	  flotilla-topic, flotilla-partition, flotilla-offset
 //	                        where the record is from
@@ -84,8 +86,9 @@ type QueueServiceClient interface {
 	// The jobs of a lost response are redelivered when their leases expire.
 	//
 	// Errors: TOPIC_NOT_FOUND (the queue is new, and `topics` has only names that do not exist), QUEUE_EXISTS (it has
-	// another `order`), INVALID_ARGUMENT, LIMIT_EXCEEDED; in all calls UNSUPPORTED, NO_LEADER, OUTCOME_UNKNOWN,
-	// OVERLOADED, DISK_FULL, NOT_INITIALIZED, SHUTTING_DOWN, DEADLINE_EXCEEDED, PERMISSION_DENIED. Retry: safe, unchanged.
+	// another `order`), QUEUE_NOT_FOUND (see `existing_only`), INVALID_ARGUMENT, LIMIT_EXCEEDED; in all calls UNSUPPORTED,
+	// NO_LEADER, OUTCOME_UNKNOWN, OVERLOADED, DISK_FULL, NOT_INITIALIZED, SHUTTING_DOWN, DEADLINE_EXCEEDED,
+	// PERMISSION_DENIED. Retry: safe, unchanged.
 	Take(ctx context.Context, in *TakeRequest, opts ...grpc.CallOption) (*TakeResponse, error)
 	// Applies outcomes, and takes no jobs.
 	//
@@ -103,12 +106,12 @@ type QueueServiceClient interface {
 	//
 	// Errors: INVALID_ARGUMENT (page size or token). Retry: safe, it only reads.
 	ListQueues(ctx context.Context, in *ListQueuesRequest, opts ...grpc.CallOption) (*ListQueuesResponse, error)
-	// Changes a queue's settings, or removes topics from it.
+	// Changes a queue's settings, removes topics from it, or hastens or rejects one job.
 	//
-	// Errors: QUEUE_NOT_FOUND, INVALID_ARGUMENT. Retry: safe.
+	// Errors: QUEUE_NOT_FOUND, INVALID_ARGUMENT. Retry: safe; INVALID_ARGUMENT if the job has finished meanwhile.
 	AlterQueue(ctx context.Context, in *AlterQueueRequest, opts ...grpc.CallOption) (*AlterQueueResponse, error)
 	// Makes jobs of the queue's dead letters again, for this queue only, with all their attempts. It covers the dead
-	// letters since the last redrive. They stay in the dead-letter topic.
+	// letters since the last redrive. They stay in the dead-letter topic. It needs `describe` on their source topics.
 	//
 	// Errors: QUEUE_NOT_FOUND, TOPIC_NOT_FOUND (the dead-letter topic is deleted), INVALID_ARGUMENT. Retry: safe; no dead
 	// letter is redriven twice.
@@ -266,13 +269,15 @@ func (c *queueServiceClient) ImportQueue(ctx context.Context, in *ImportQueueReq
 //
 //	A record with the header `flotilla-not-before` is delivered no earlier than that time, by the coordinator's clock.
 //	The value is text: milliseconds since 1970-01-01 UTC, or RFC 3339. A record with any other value becomes a dead
-//	letter, and so does one whose number looks like seconds.
+//	letter. So does one whose number looks like seconds or microseconds, or that retention would delete before its time.
 //
 // Dead letters
 //
 //	A job that is rejected, or has failed `deliveries_max` times, is written once to the dead-letter topic, in a
 //	transaction. The dead letter is the whole record with these headers added, all as text:
 //
+//	  flotilla-dead-letter-topic
+//	                        the topic that the letter was written to
 //	  flotilla-queue        the queue
 //	  flotilla-topic, flotilla-partition, flotilla-offset
 //	                        where the record is from
@@ -289,8 +294,9 @@ type QueueServiceServer interface {
 	// The jobs of a lost response are redelivered when their leases expire.
 	//
 	// Errors: TOPIC_NOT_FOUND (the queue is new, and `topics` has only names that do not exist), QUEUE_EXISTS (it has
-	// another `order`), INVALID_ARGUMENT, LIMIT_EXCEEDED; in all calls UNSUPPORTED, NO_LEADER, OUTCOME_UNKNOWN,
-	// OVERLOADED, DISK_FULL, NOT_INITIALIZED, SHUTTING_DOWN, DEADLINE_EXCEEDED, PERMISSION_DENIED. Retry: safe, unchanged.
+	// another `order`), QUEUE_NOT_FOUND (see `existing_only`), INVALID_ARGUMENT, LIMIT_EXCEEDED; in all calls UNSUPPORTED,
+	// NO_LEADER, OUTCOME_UNKNOWN, OVERLOADED, DISK_FULL, NOT_INITIALIZED, SHUTTING_DOWN, DEADLINE_EXCEEDED,
+	// PERMISSION_DENIED. Retry: safe, unchanged.
 	Take(context.Context, *TakeRequest) (*TakeResponse, error)
 	// Applies outcomes, and takes no jobs.
 	//
@@ -308,12 +314,12 @@ type QueueServiceServer interface {
 	//
 	// Errors: INVALID_ARGUMENT (page size or token). Retry: safe, it only reads.
 	ListQueues(context.Context, *ListQueuesRequest) (*ListQueuesResponse, error)
-	// Changes a queue's settings, or removes topics from it.
+	// Changes a queue's settings, removes topics from it, or hastens or rejects one job.
 	//
-	// Errors: QUEUE_NOT_FOUND, INVALID_ARGUMENT. Retry: safe.
+	// Errors: QUEUE_NOT_FOUND, INVALID_ARGUMENT. Retry: safe; INVALID_ARGUMENT if the job has finished meanwhile.
 	AlterQueue(context.Context, *AlterQueueRequest) (*AlterQueueResponse, error)
 	// Makes jobs of the queue's dead letters again, for this queue only, with all their attempts. It covers the dead
-	// letters since the last redrive. They stay in the dead-letter topic.
+	// letters since the last redrive. They stay in the dead-letter topic. It needs `describe` on their source topics.
 	//
 	// Errors: QUEUE_NOT_FOUND, TOPIC_NOT_FOUND (the dead-letter topic is deleted), INVALID_ARGUMENT. Retry: safe; no dead
 	// letter is redriven twice.

@@ -127,7 +127,7 @@ export class Leases {
     const how = { timeoutMs: TAKE_WAIT_MS + ATTEMPT_MS, once: true, largeResponse: true };
     let response: TakeResponse;
     try {
-      response = await this.brokers.ask<TakeResponse>("take", { ...this.request, ...fields }, how);
+      response = await this.brokers.ask<TakeResponse>("take", { ...this.request, ...fields, existingOnly: this.connected }, how);
     } catch (error) {
       this.unsent.push(...sent);
       this.changed();

@@ -122,6 +122,7 @@ class Leases:
     def _call_take(self, free: int, outcomes: list[tuple[str, queue_pb2.Outcome]]) -> Sequence[queue_pb2.Job]:
         request = queue_pb2.TakeRequest(max_jobs=free, max_wait_ms=int(TAKE_WAIT_S * 1000), outcomes=[outcome for _, outcome in outcomes])
         request.MergeFrom(self._request)
+        request.existing_only = self._connected
         began = time.monotonic()
         try:
             response: queue_pb2.TakeResponse = self._transport.queues.Take(request, TAKE_WAIT_S + self._backoff.attempt_s, repeat=False)

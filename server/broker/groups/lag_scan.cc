@@ -62,6 +62,7 @@ void LagScan::DropUnusedPartitions() {
     seen.known = before->second.known;
     seen.log_start = before->second.log_start;
     seen.end = before->second.end;
+    seen.high_watermark = before->second.high_watermark;
     const std::optional<Offset> next = seen.NextOf(position.next);
     const auto age = next ? before->second.appended_at_ms.find(*next) : before->second.appended_at_ms.end();
     if (age != before->second.appended_at_ms.end()) seen.appended_at_ms.insert(*age);
@@ -123,6 +124,7 @@ void LagScan::Learn(const OffsetRequest& request, const ReadAnswer& answer) {
   seen.known = seen.answered = true;
   seen.log_start = read.log_start_offset;
   seen.end = read.last_stable_offset();
+  seen.high_watermark = read.high_watermark;
   if (request.record && !trimmed && FoundOnlyGap(read)) seen.in_last_gap.insert(*request.record);
   if (request.record && !read.batches.empty()) seen.appended_at_ms[*request.record] = read.batches.front().header.append_timestamp_ms;
 }

@@ -41,7 +41,8 @@ class LagScan final : private ReadSink {
     bool known = false;
     bool answered = false;  // in this scan
     Offset log_start;
-    Offset end;                                // the last stable offset
+    Offset end;  // the last stable offset
+    Offset high_watermark;
     std::map<Offset, int64_t> appended_at_ms;  // of the records at the positions
     std::set<Offset> in_last_gap;              // the positions from which this scan found no record to read
 

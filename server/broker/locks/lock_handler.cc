@@ -198,7 +198,14 @@ void LockHandler::ListOwnRoots(const CallContext& context, const ListOwnRootsReq
   };
   const bool enforced = member_.authorizer.Enforces(principal);
   const auto visible = [&](const std::string& root) {
-    return !enforced || may_read(root + "/", security::Extent::kSome) || may_read(root, security::Extent::kOne);
+    const auto& keys = context.coordinator.store().rows().keys;
+    if (!enforced || (keys.contains(root) && may_read(root, security::Extent::kOne))) return true;
+    const std::string below = root + "/";
+    if (!may_read(below, security::Extent::kSome)) return false;
+    for (auto key = keys.lower_bound(below); key != keys.end() && key->first.starts_with(below); ++key) {
+      if (may_read(key->first, security::Extent::kOne)) return true;
+    }
+    return false;
   };
   Reply(context, locks::ListRoots(context.coordinator.store(), request.list(), visible).SerializeAsString());
 }

@@ -12,12 +12,13 @@ namespace {
 constexpr size_t kDeadLetterBatchBytes = flotilla::limits::kMiB;
 
 // Returns a RecordSet of one record. Such sets can be concatenated.
-Result<std::string> FramedLetterOf(const DeadJob& job, size_t bytes_max) {
+Result<std::string> FramedLetterOf(const DeadJob& job, const DeadLetterTarget& target) {
   queues::DeadLetter letter = job.letter;
+  letter.dead_letter_topic = target.name;
   if (!letter.record.ParseFromString(job.serialized_record)) {
     return Status(Reason::kDataLoss, "the record at offset " + std::to_string(letter.offset.value()) + " does not decode");
   }
-  Result<v1::Record> record = queues::EncodeDeadLetter(letter, bytes_max);
+  Result<v1::Record> record = queues::EncodeDeadLetter(letter, target.record_bytes_max);
   if (!record.ok()) return record.status();
   v1::RecordSet set;
   *set.add_records() = *std::move(record);
@@ -30,7 +31,7 @@ DeadLetterBatches EncodeDeadLetterBatches(const std::vector<DeadJob>& jobs, cons
   DeadLetterBatches batches;
   std::string* records = nullptr;  // of the last batch
   for (const DeadJob& job : jobs) {
-    const Result<std::string> framed = FramedLetterOf(job, target.record_bytes_max);
+    const Result<std::string> framed = FramedLetterOf(job, target);
     if (!framed.ok()) {
       if (batches.refused.empty()) batches.refusal = framed.status();
       batches.refused.push_back(job.id);

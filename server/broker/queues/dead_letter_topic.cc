@@ -103,14 +103,17 @@ Status CheckDeadLetterTopic(const queues::Queue& queue, const metadata::Topic& t
                                                 " choose another topic with: flotilla queue alter " + queue.name() +
                                                 " --dead-letter-topic TOPIC");
   };
-  if (metadata::IsCompacted(topic)) return unusable("is compacted, so it would lose letters;");
+  if (metadata::IsCompacted(topic)) return unusable("is compacted, so it would lose dead letters;");
   if (queue.FindSource({.topic = topic.id})) return unusable("is one of the queue's own topics;");
   if (metadata::ModeStateOf(topic).mode != metadata::TopicMode::kWritable) return unusable("is read-only or a copy;");
-  const bool trusted =
-      metadata::IsDeadLetterTopic(topic) || !queue.settings().dead_letter_topic().empty() || security::ModeOf(image) != security::Mode::kOn;
-  if (trusted) return {};
-  return unusable(
-      "lacks the setting dead_letters_of, so users who may not read the jobs might read it; set that to the queue's topics, or");
+  if (metadata::IsDeadLetterTopic(topic) || security::ModeOf(image) != security::Mode::kOn) return {};
+  if (queue.settings().dead_letter_topic().empty()) {
+    return unusable(
+        "lacks the setting dead_letters_of, so users who may not read the jobs might read it; set that to the queue's topics, or");
+  }
+  // Naming the topic needs only `write` on it. The setting needs `alter`, and cannot be turned off again.
+  if (metadata::AcceptsTransactions(topic)) return {};
+  return unusable("does not accept transactions; run `flotilla topic alter " + topic.name + " --set transactions=true`, or");
 }
 
 }  // namespace
@@ -131,7 +134,8 @@ Result<DeadLetterTopicPlan> PlanDeadLetterTopic(const queues::Queue& queue, cons
       std::min(static_cast<size_t>(IntegerSetting(image, *topic, "batch_bytes_max")), partition::kTransactionalRecordsBytesMax);
   const size_t record_bytes = std::min(static_cast<size_t>(IntegerSetting(image, *topic, "record_bytes_max")),
                                        batch_bytes - std::min(batch_bytes, kRecordFrameBytesMax));
-  return DeadLetterTopicPlan(DeadLetterTarget{.topic = topic->id, .record_bytes_max = record_bytes, .batch_bytes_max = batch_bytes});
+  return DeadLetterTopicPlan(
+      DeadLetterTarget{.topic = topic->id, .name = topic->name, .record_bytes_max = record_bytes, .batch_bytes_max = batch_bytes});
 }
 
 }  // namespace flotilla::broker

@@ -14,6 +14,7 @@ namespace flotilla::broker {
 // A topic that takes the letters as it is. They go to its partition 0.
 struct DeadLetterTarget {
   Uuid topic;
+  std::string name;
   size_t record_bytes_max = 0;  // a record of this size also fits a batch
   size_t batch_bytes_max = 0;
 };

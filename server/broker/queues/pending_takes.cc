@@ -74,7 +74,8 @@ void PendingTakes::Add(uint64_t call, const v1::TakeRequest& request, SettledOut
             .respond_by = coordinators.WaitUntil(call, wait + limits::kFetchGatherMax),
             .fill_until = coordinators.WaitUntil(call, kTakeFillWait),
             .end_check = wait == Duration::zero() ? reader_.CheckEnds() : 0,
-            .needs_confirmation = settled.needs_confirmation};
+            .needs_confirmation = settled.needs_confirmation,
+            .removed_topics = std::move(settled.removed_topics)};
   take.response.mutable_results()->Swap(&settled.results);
   line->second.calls.insert(call);
   line->second.read_ahead = std::max({line->second.read_ahead, 2 * take.jobs_max, kReadAheadRecordsMin});
@@ -294,6 +295,7 @@ void PendingTakes::Respond(uint64_t call, queues::Queue* queue, std::string jobs
     ReportLostJobs(*queue, take);
     AddQueueConditions(*queue, around_.dead_letters, take.response.mutable_notices());
   }
+  if (!take.removed_topics.empty()) AddTakeNotice(v1::QUEUE_NOTICE_KIND_TOPIC_MISSING, take.removed_topics, &take.response);
   if (const std::optional<std::string>& missing = take.line->second.topics.missing) {
     AddTakeNotice(v1::QUEUE_NOTICE_KIND_TOPIC_MISSING,
                   "no topic matches " + Quoted(*missing) + " yet; the queue reads it once it is created", &take.response);

@@ -26,6 +26,7 @@ struct SettledOutcomes {
   google::protobuf::RepeatedField<int> results;
   // No write follows the outcomes, so only a leadership confirmation shows that the results are not stale.
   bool needs_confirmation = false;
+  std::string removed_topics = {};  // a notice, if the call names topics that the queue no longer reads
 };
 
 class PendingTakes final : public std::enable_shared_from_this<PendingTakes> {
@@ -76,6 +77,7 @@ class PendingTakes final : public std::enable_shared_from_this<PendingTakes> {
     raft::Tick fill_until = 0;
     uint64_t end_check = 0;
     bool needs_confirmation = false;
+    std::string removed_topics;
     v1::TakeResponse response = {};  // without jobs
   };
 

@@ -203,6 +203,15 @@ const metadata::Topic* QueueAdmin::VisibleTopic(const std::string& principal, co
   return topic != nullptr && security::Sees(member_.image(), principal, *topic) ? topic : nullptr;
 }
 
+SourceTopics QueueAdmin::VisibleSources(const std::string& principal, const queues::Queue& queue) const {
+  SourceTopics visible;
+  for (const auto& [id, source] : queue.sources()) {
+    const metadata::Topic* log = TopicInUse(member_.image(), source.key.log_topic());
+    if (log != nullptr && VisibleTopic(principal, source.key.topic) != nullptr) visible.emplace(id, log->name);
+  }
+  return visible;
+}
+
 Status QueueAdmin::CheckInactive(Coordinator& coordinator, const queues::Queue& queue) const {
   const size_t in_flight = queue.jobs().count(queues::JobState::kInFlight);
   const size_t waiting = context_.delivery.WaitingTakes(coordinator.group(), queue.name());
@@ -230,10 +239,16 @@ void QueueAdmin::Alter(uint64_t call, const v1::AlterQueueRequest& request, Coor
     if (!allowed.ok()) return Refuse(call, coordinator, allowed);
   }
 
+  v1::AlterQueueResponse response;
+  if (request.job_change_case() != v1::AlterQueueRequest::JOB_CHANGE_NOT_SET) {
+    queue->Advance(coordinator.queue_time());
+    const Result<v1::UnfinishedJob> job = ChangeJob(*queue, request, VisibleSources(principal, *queue));
+    if (!job.ok()) return Refuse(call, coordinator, job.status());
+    *response.mutable_job() = *job;
+  }
   for (const std::string& text : removed) queue->Unsubscribe(text);
   for (const Uuid& topic : *topics) queue->RemoveTopic(topic);
   queue->Alter(request.settings());
-  v1::AlterQueueResponse response;
   *response.mutable_settings() = EffectiveSettingsOf(*queue);
   Respond(call, coordinator, response);
   dead_letters_.OnAltered(*queue);
@@ -260,7 +275,13 @@ void QueueAdmin::RedriveScanned(uint64_t call, const v1::RedriveQueueRequest& re
   const metadata::Topic* deleted = nullptr;
   for (const auto& [id, source] : queue->sources()) {
     const metadata::Topic* letters = member_.image().FindTopic(source.key.log_topic());
-    if (source.redrivable_max() == 0 || VisibleTopic(principal, source.key.topic) == nullptr) continue;
+    const metadata::Topic* topic = TopicInUse(member_.image(), source.key.topic);
+    if (source.redrivable_max() == 0 || topic == nullptr) continue;
+    // The id keeps the name out of a denial.
+    const Status allowed = member_.authorizer.Check(
+        principal,
+        {.action = security::Action::kDescribe, .kind = security::Kind::kTopic, .name = topic->name, .topic_id = topic->id.ToString()});
+    if (!allowed.ok()) return Refuse(call, coordinator, allowed);
     if (letters != nullptr && letters->shelved) deleted = letters;
     else readable[source.key.topic] += source.redrivable_max();
   }

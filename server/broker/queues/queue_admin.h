@@ -11,6 +11,7 @@
 #include "flotilla/internal/v1/group_state.pb.h"
 #include "flotilla/v1/queue.pb.h"
 #include "server/broker/queues/queue_watch.h"
+#include "server/broker/queues/single_jobs.h"
 #include "server/broker/routing/coordinator_router.h"
 
 namespace flotilla::broker {
@@ -56,6 +57,7 @@ class QueueAdmin {
   void WhenReady(uint64_t call, Coordinator& coordinator, std::function<void()> then);
   // Null: the topic is deleted, or the caller may not describe it.
   const metadata::Topic* VisibleTopic(const std::string& principal, const Uuid& id) const;
+  SourceTopics VisibleSources(const std::string& principal, const queues::Queue& queue) const;
   Status CheckInactive(Coordinator& coordinator, const queues::Queue& queue) const;
   void RedriveScanned(uint64_t call, const v1::RedriveQueueRequest& request, Coordinator& coordinator, const LagScan& scan);
   void ImportSynced(uint64_t call, const std::shared_ptr<const v1::ImportQueueRequest>& request, Coordinator& coordinator);
@@ -63,7 +65,7 @@ class QueueAdmin {
   // In queue_listing.cc.
   // Scans the positions, and then acts as WhenReady.
   void Scan(uint64_t call, Coordinator& coordinator, std::vector<LagScan::Position> positions, std::function<void(const LagScan&)> then);
-  void Describe(uint64_t call, const std::string& name, Coordinator& coordinator, const LagScan& scan);
+  void Describe(uint64_t call, const v1::GetQueueRequest& request, Coordinator& coordinator, const LagScan& scan);
   void ListAll(uint64_t call, const v1::ListQueuesRequest& request, const Status& synced);
   void OnListed(uint64_t call, const Result<std::string>& bytes);
   void ListOwn(uint64_t call, const ListOwnRequest& request);

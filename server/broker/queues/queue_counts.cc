@@ -34,6 +34,12 @@ void CountUnread(const queues::Source& source, const LagScan::LogBounds* log, in
     next = *first;
     end = log->end;
   }
+  if (known && !source.key.redriven()) {
+    const uint64_t held_back = log->high_watermark - std::min(log->high_watermark, std::max({log->end, log->log_start, source.next}));
+    topic->behind_transaction += held_back;
+    topic->counts.unread += held_back;
+    topic->counts.ready += held_back;
+  }
   if (next >= end) return;
   topic->counts.unread += end - next;
   topic->counts.ready += end - next;

@@ -16,6 +16,8 @@ struct TopicJobs {
   JobCounts counts;
   // A partition did not respond in the scan.
   bool incomplete = false;
+  // The unread offsets from the first open transaction on.
+  uint64_t behind_transaction = 0;
 };
 
 // Adds the positions that a scan for the queue needs.

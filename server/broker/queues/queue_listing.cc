@@ -3,6 +3,7 @@
 #include <set>
 #include <utility>
 
+#include "server/broker/groups/group_rules.h"
 #include "server/broker/messages/paging.h"
 #include "server/broker/queues/queue_admin.h"
 #include "server/broker/queues/queue_counts.h"
@@ -32,15 +33,17 @@ void QueueAdmin::Scan(uint64_t call, Coordinator& coordinator, std::vector<LagSc
 // --- GetQueue
 
 void QueueAdmin::Get(uint64_t call, const v1::GetQueueRequest& request, Coordinator& coordinator) {
+  if (const Status valid = CheckNotNegative("jobs_max", request.jobs_max()); !valid.ok()) return member_.board.Fail(call, valid);
   queues::Queue* queue = FindOrRefuse(call, coordinator, request.queue());
   if (queue == nullptr) return;
   context_.delivery.FollowTopics(coordinator, *queue);
   std::vector<LagScan::Position> positions;
   AddScanPositions(*queue, member_.image(), &positions);
-  Scan(call, coordinator, std::move(positions), std::bind_front(&QueueAdmin::Describe, this, call, request.queue(), std::ref(coordinator)));
+  Scan(call, coordinator, std::move(positions), std::bind_front(&QueueAdmin::Describe, this, call, request, std::ref(coordinator)));
 }
 
-void QueueAdmin::Describe(uint64_t call, const std::string& name, Coordinator& coordinator, const LagScan& scan) {
+void QueueAdmin::Describe(uint64_t call, const v1::GetQueueRequest& request, Coordinator& coordinator, const LagScan& scan) {
+  const std::string& name = request.queue();
   queues::Queue* queue = FindOrRefuse(call, coordinator, name);
   if (queue == nullptr) return;
   watch_.Refresh(scan, coordinator, *queue);
@@ -56,6 +59,7 @@ void QueueAdmin::Describe(uint64_t call, const std::string& name, Coordinator& c
     topics.emplace(topic->name, jobs.counts);
     AddJobCounts(jobs.counts, &sum);
     if (jobs.incomplete) response.set_incomplete(true);
+    AddOpenTransactionNotice(topic->name, jobs.behind_transaction, response.mutable_notices());
   }
   for (const auto& [topic, counts] : topics) {
     v1::QueueTopic& row = *response.add_topics();
@@ -64,6 +68,7 @@ void QueueAdmin::Describe(uint64_t call, const std::string& name, Coordinator& c
   }
   *response.mutable_counts() = DescribeJobCounts(sum);
   AddQueueConditions(*queue, dead_letters_, response.mutable_notices());
+  if (request.jobs_max() != 0) *response.mutable_unfinished() = ListJobs(*queue, request, VisibleSources(principal, *queue));
   response.set_waiting_takes(static_cast<int32_t>(context_.delivery.WaitingTakes(coordinator.group(), name)));
   response.set_coordinator_node_id(static_cast<int32_t>(member_.self.value()));
   Respond(call, coordinator, response);

@@ -37,4 +37,12 @@ void AddQueueConditions(const queues::Queue& queue, const DeadLetterWriter& dead
                     notices);
 }
 
+void AddOpenTransactionNotice(const std::string& topic, uint64_t offsets, google::protobuf::RepeatedPtrField<v1::QueueNotice>* notices) {
+  if (offsets == 0) return;
+  AddQueueCondition(v1::QUEUE_NOTICE_KIND_OPEN_TRANSACTION,
+                    "an open transaction holds back " + std::to_string(offsets) + " unread offsets of topic " + Quoted(topic) +
+                        "; `flotilla transaction list --topic " + topic + "` shows it",
+                    notices);
+}
+
 }  // namespace flotilla::broker

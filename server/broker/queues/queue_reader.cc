@@ -2,10 +2,11 @@
 
 #include <algorithm>
 #include <chrono>
+#include <limits>
 
 #include "server/broker/groups/group_rules.h"
 #include "server/broker/limits.h"
-#include "server/metadata/compacted_topics.h"
+#include "server/metadata/config_schema.h"
 
 namespace flotilla::broker {
 namespace {
@@ -27,6 +28,16 @@ constexpr Duration kSourceEndFresh = std::chrono::seconds(1);
 // A slower fetch may be waiting for a leader, so it no longer holds back other partitions.
 constexpr Duration kSourceFetchRecent = std::chrono::milliseconds(100);
 
+// How long producers may go on with a topic's previous number of partitions: twice the `metadata.max.age.ms` of Kafka's clients.
+constexpr int64_t kStaleProducerMillis = int64_t{10} * 60 * 1000;
+
+// The last time at which keys may have moved to other partitions. 0: never. The origin of a copy may have gained partitions at any time
+// before the copy was created.
+int64_t KeysMovedAtMillis(const metadata::Topic& topic) {
+  const bool copied = topic.mode != nullptr && !topic.mode->copy.empty();
+  return std::max(topic.partitions_added_at_ms, copied ? topic.created_at_ms : 0);
+}
+
 // The sources of a queue share half of the read-ahead in each round of fetches.
 size_t SourceFetchBytes(const queues::Queue& queue) {
   return std::clamp(kQueueReadAheadBytes / 2 / std::max<size_t>(queue.sources().size(), 1), kSourceFetchBytesMin,
@@ -43,14 +54,37 @@ std::vector<SourceId> SourcesInTurn(const queues::Queue& queue, const QueueReade
   return turns;
 }
 
-queues::RecordFacts FactsInRange(const RecordRange& range, size_t index) {
+queues::RecordFacts FactsInRange(const RecordRange& range, size_t index, const metadata::Topic& topic, const metadata::Image& image,
+                                 queues::Now now) {
   const IndexedRecord& record = range.records[index];
-  const auto error = range.errors.find(record.offset);
-  return {.offset = record.offset,
-          .append_timestamp_ms = record.append_timestamp_ms,
-          .key_hash = record.key_hash,
-          .not_before_ms = record.not_before_ms,
-          .error = error == range.errors.end() ? std::string() : error->second};
+  queues::RecordFacts facts{.offset = record.offset,
+                            .append_timestamp_ms = record.append_timestamp_ms,
+                            .key_hash = record.key_hash,
+                            .not_before_ms = record.not_before_ms};
+  if (const auto error = range.errors.find(record.offset); error != range.errors.end()) facts.error = error->second;
+  if (record.not_before_ms <= now.wall_ms) return facts;
+  const int64_t retention_ms = metadata::IntegerOf(metadata::EffectiveSetting(image, topic, "retention_ms"));
+  const int64_t delay_ms = record.not_before_ms - record.append_timestamp_ms;
+  if (retention_ms >= 0 && delay_ms >= retention_ms) {
+    facts.error = "flotilla-not-before is a delay of " + std::to_string(delay_ms) + " ms, but retention deletes the record after " +
+                  std::to_string(retention_ms) + " ms; raise the topic's retention_ms";
+  }
+  return facts;
+}
+
+// A prefix also matches a dead-letter topic that was created by hand. The queue has had the jobs of those letters from their own topics,
+// and two queues would pass them back and forth for ever.
+bool IsLetterOfOwnTopic(const queues::Queue& queue, const RecordRange& range, Offset offset, const metadata::Image& image) {
+  const auto letter = range.letters.find(offset);
+  if (letter == range.letters.end() || queue.IsSubscribed(range.topic)) return false;
+  const metadata::Topic* source = image.FindTopic(metadata::kDefaultNamespace, letter->second);
+  return source != nullptr && queue.counters().contains(source->id);
+}
+
+// Missing offsets from the compaction point on are aborted records, which were never jobs.
+void SkipGap(queues::Queue& queue, SourceId id, const RecordRange& range, Offset next) {
+  queue.SkipTo(id, std::min(next, range.compaction_point), true);
+  queue.SkipTo(id, next, false);
 }
 
 }  // namespace
@@ -147,9 +181,18 @@ bool QueueReader::Admit(queues::Queue& queue, const Topics& topics, size_t wante
   }
   if (deliverable >= wanted) return true;
   const size_t ready_max = queue.jobs().count(JobState::kReady) + wanted - deliverable;
+  Topics held_back;
+  for (const Uuid& id : topics) {
+    const metadata::Topic* topic = queue.settings().order() == v1::QUEUE_ORDER_KEY ? TopicInUse(member_.image(), id) : nullptr;
+    const int64_t moved_ms = topic == nullptr ? 0 : KeysMovedAtMillis(*topic);
+    if (moved_ms != 0 && !AdmitByAppendTime(queue, id, ready_max, moved_ms + kStaleProducerMillis, now)) held_back.insert(id);
+  }
+  if (queue.jobs().count(JobState::kReady) >= ready_max) return true;
   for (const SourceId id : SourcesInTurn(queue, topics, next_to_admit_)) {
-    if (not_loaded.contains(id)) continue;
-    AdmitFrom(queue, id, ready_max, now);
+    const queues::Source& source = queue.sources().at(id);
+    if (not_loaded.contains(id) || (held_back.contains(source.key.topic) && !source.key.redriven())) continue;
+    PartitionOf(source).held_back = false;
+    AdmitFrom(queue, id, ready_max, std::numeric_limits<int64_t>::max(), now);
     const bool enough = queue.jobs().count(JobState::kReady) >= ready_max;
     if (!enough && queue.ReadAllowance() > 0) continue;
     next_to_admit_ = static_cast<SourceId>(id + 1);
@@ -158,23 +201,62 @@ bool QueueReader::Admit(queues::Queue& queue, const Topics& topics, size_t wante
   return false;
 }
 
-void QueueReader::AdmitFrom(queues::Queue& queue, SourceId id, size_t ready_max, queues::Now now) {
+void QueueReader::AdmitFrom(queues::Queue& queue, SourceId id, size_t ready_max, int64_t until_ms, queues::Now now) {
   const queues::Source& source = queue.sources().at(id);
   const SourceLog log = LogOfSource(source);
   while (source.may_have_unread()) {
     const RecordCache::Range range = loader_.cache().Find(log, source.next);
     const metadata::Topic* topic = range == nullptr ? nullptr : TopicInUse(member_.image(), source.key.topic);
     if (topic == nullptr) return;
-    const bool gaps_are_lost = metadata::IsCompacted(*topic);
     const Offset end = log.dead_letters ? std::min(range->end, source.redriven_end) : range->end;
     for (size_t index = range->LowerBound(source.next); index < range->records.size() && range->records[index].offset < end; ++index) {
       if (log.dead_letters && (range->origins[index].queue != queue.name() || range->origins[index].topic != topic->name)) continue;
-      if (queue.jobs().count(JobState::kReady) >= ready_max || queue.ReadAllowance() == 0) return;
-      queue.SkipTo(id, range->records[index].offset, gaps_are_lost);
-      queue.Admit(id, FactsInRange(*range, index), now);
+      const IndexedRecord& record = range->records[index];
+      if (queue.jobs().count(JobState::kReady) >= ready_max || queue.ReadAllowance() == 0 || record.append_timestamp_ms > until_ms) return;
+      SkipGap(queue, id, *range, record.offset);
+      if (IsLetterOfOwnTopic(queue, *range, record.offset, member_.image())) queue.SkipTo(id, record.offset + 1, false);
+      else queue.Admit(id, FactsInRange(*range, index, *topic, member_.image(), now), now);
     }
-    queue.SkipTo(id, end, gaps_are_lost);
+    SkipGap(queue, id, *range, end);
   }
+}
+
+std::optional<int64_t> QueueReader::UnreadSince(const queues::Source& source) {
+  Partition& partition = PartitionOf(source);
+  if (const RecordCache::Range range = loader_.cache().Find(partition.log, source.next)) {
+    const size_t index = range->LowerBound(source.next);
+    if (index < range->records.size()) partition.unread_since_ms = range->records[index].append_timestamp_ms;
+    return partition.unread_since_ms;
+  }
+  const bool at_end = partition.end == source.next && (partition.ahead.ticket != 0 || partition.fresh_until > member_.time.now());
+  return at_end || partition.unavailable ? std::nullopt : std::optional(partition.unread_since_ms);
+}
+
+bool QueueReader::AdmitByAppendTime(queues::Queue& queue, const Uuid& topic, size_t ready_max, int64_t until_ms, queues::Now now) {
+  std::set<std::pair<int64_t, SourceId>> oldest_first;
+  const auto consider = [&](SourceId id) {
+    const queues::Source& source = queue.sources().at(id);
+    PartitionOf(source).held_back = false;
+    if (const std::optional<int64_t> since = source.key.redriven() ? std::nullopt : UnreadSince(source)) oldest_first.emplace(*since, id);
+  };
+  for (const SourceId id : SourcesInTurn(queue, {topic}, 0)) consider(id);
+  while (!oldest_first.empty() && oldest_first.begin()->first <= until_ms) {
+    const auto [since_ms, id] = oldest_first.extract(oldest_first.begin()).value();
+    const Offset before = queue.sources().at(id).next;
+    AdmitFrom(queue, id, ready_max, oldest_first.empty() ? until_ms : std::min(until_ms, oldest_first.begin()->first), now);
+    if (queue.sources().at(id).next != before) {
+      consider(id);
+      continue;
+    }
+    // Their records would use up the read-ahead that the oldest partition needs.
+    for (const auto& [other_ms, other] : oldest_first) {
+      const queues::Source& source = queue.sources().at(other);
+      Partition& partition = PartitionOf(source);
+      partition.held_back = other_ms > since_ms && partition.end != source.next;
+    }
+    return false;
+  }
+  return true;
 }
 
 // --- Fetching
@@ -217,6 +299,7 @@ void QueueReader::ReadAhead(const queues::Queue& queue, const Topics& topics, si
   for (const SourceId id : SourcesInTurn(queue, topics, next_to_fetch_)) {
     const queues::Source& source = queue.sources().at(id);
     const Partition& partition = PartitionOf(source);
+    if (partition.held_back) continue;
     const Fetch& ahead = partition.ahead;
     const Buffered buffered = BufferedOf(source, records);
     const size_t expected_bytes = std::max(fetch_bytes, partition.fetched_bytes);
@@ -264,6 +347,7 @@ void QueueReader::OnLoaded(const queues::SourceKey& key, Fetch Partition::* slot
   const bool is_ahead = slot == &Partition::ahead;
   if (is_ahead) {
     partition.end = loaded.at_end ? std::optional(loaded.next) : std::nullopt;
+    partition.unavailable = !loaded.status.ok() && loaded.log_start <= fetch.offset;
     partition.end_check = fetch.end_check;
     partition.fetched_bytes = loaded.memory_bytes;
     partition.fresh_until = member_.time.In(kSourceEndFresh);

@@ -86,6 +86,10 @@ class QueueReader {
     uint64_t end_check = 0;
     raft::Tick fresh_until = 0;
     size_t fetched_bytes = 0;  // large batches exceed a fetch's limit, so this predicts the next fetch
+    bool unavailable = false;  // it has failed
+    // For AdmitByAppendTime. No unread record is older than `unread_since_ms`.
+    int64_t unread_since_ms = 0;
+    bool held_back = false;
   };
   // The unread records that the cache has in one piece.
   struct Buffered {
@@ -97,8 +101,13 @@ class QueueReader {
   Partition& PartitionOf(const queues::Source& source);
   void CancelFetches(const Partition& partition);
   void NoteLogStart(const queues::SourceKey& key, Partition& partition, Offset log_start);
-  // Admits records until the queue has `ready_max` ready jobs.
-  void AdmitFrom(queues::Queue& queue, queues::SourceId id, size_t ready_max, queues::Now now);
+  // Admits records until the queue has `ready_max` ready jobs, and none that was appended after `until_ms`.
+  void AdmitFrom(queues::Queue& queue, queues::SourceId id, size_t ready_max, int64_t until_ms, queues::Now now);
+  // Added partitions move keys, so the order per key then spans partitions. Admits the topic's records from before `until_ms`, oldest
+  // first. False: some are left, and no later record may be admitted.
+  bool AdmitByAppendTime(queues::Queue& queue, const Uuid& topic, size_t ready_max, int64_t until_ms, queues::Now now);
+  // A lower bound of the append times of the source's unread records. Nothing: it has none, or is unavailable.
+  std::optional<int64_t> UnreadSince(const queues::Source& source);
   Buffered BufferedOf(const queues::Source& source, size_t records);
   FetchKind NextFetchKind(const Partition& partition, Offset offset) const;
   bool IsRecent(const Fetch& fetch) const;

@@ -56,11 +56,13 @@ void RecordLoader::OnRead(uint64_t token, ReadAnswer answer) {
   if (const Result<GroupId> group = GroupOf(member_.image(), {.topic = log.topic, .partition = log.partition}); !group.ok()) {
     return Finish(token, group.status());
   }
+  const bool point_unknown = answer.result.compaction_point == Offset{} && answer.result.compaction_revision != LogIndex{};
   Index(token,
         {.topic = member_.image().FindTopic(log.topic)->name,
          .first = load.request.offset,
          .end = std::max(answer.result.next_offset, load.request.offset),
-         .dead_letters = log.dead_letters},
+         .dead_letters = log.dead_letters,
+         .compaction_point = point_unknown ? answer.result.high_watermark : answer.result.compaction_point},
         std::move(answer.result.batches));
 }
 

@@ -49,18 +49,23 @@ class WireFields {
 struct QueueFields {
   std::optional<std::string_view> key;
   std::optional<std::string_view> not_before;
+  // Of a dead letter.
+  std::string_view written_to;
+  std::string_view source_topic;
   // The record has an unknown field that a client would take for one of Job's own.
   bool collides_with_job = false;
 };
 
-std::optional<std::string_view> NotBeforeValueOf(std::string_view header) {
+void ReadQueueHeader(std::string_view header, QueueFields* found) {
   std::string_view name;
   std::string_view value;
   for (WireFields field(header); field.Next();) {
     if (field.HasBytes(v1::Header::kKeyFieldNumber)) name = field.bytes();
     if (field.HasBytes(v1::Header::kValueFieldNumber)) value = field.bytes();
   }
-  return queues::IsNotBeforeHeader(name) ? std::optional(value) : std::nullopt;
+  if (queues::IsNotBeforeHeader(name)) found->not_before = value;
+  if (name == queues::kDeadLetterTopicHeader) found->written_to = value;
+  if (name == queues::kSourceTopicHeader) found->source_topic = value;
 }
 
 QueueFields QueueFieldsOf(std::string_view record) {
@@ -68,8 +73,7 @@ QueueFields QueueFieldsOf(std::string_view record) {
   for (WireFields field(record); field.Next();) {
     found.collides_with_job |= field.number() >= v1::Job::kTopicFieldNumber;
     if (field.HasBytes(v1::Record::kKeyFieldNumber)) found.key = field.bytes();
-    if (!field.HasBytes(v1::Record::kHeadersFieldNumber)) continue;
-    if (const std::optional<std::string_view> value = NotBeforeValueOf(field.bytes())) found.not_before = value;
+    if (field.HasBytes(v1::Record::kHeadersFieldNumber)) ReadQueueHeader(field.bytes(), &found);
   }
   return found;
 }
@@ -87,7 +91,9 @@ std::string_view KeepKnownFields(v1::Record record, RecordRange* range) {
 void IndexRecord(IndexedRecord record, RecordRange* range) {
   const QueueFields fields = QueueFieldsOf(record.bytes);
   if (fields.key) record.key_hash = queues::KeyHash(range->topic, *fields.key);
-  if (fields.not_before) {
+  if (fields.written_to == range->topic) {  // its delay may be why it is dead
+    range->memory_bytes += range->letters.emplace(record.offset, fields.source_topic).first->second.size();
+  } else if (fields.not_before) {
     const Result<int64_t> time = queues::ParseNotBefore(*fields.not_before);
     if (time.ok()) {
       record.not_before_ms = *time;

@@ -36,10 +36,12 @@ struct RecordRange {
   Offset end;
   // The range has only the dead letters, each as its original record, and one origin for each.
   bool dead_letters = false;
+  Offset compaction_point = {};  // the missing offsets before it may be compacted
   std::vector<IndexedRecord> records = {};
   std::vector<RecordOrigin> origins = {};
-  std::map<Offset, std::string> errors = {};  // of the records with an invalid `flotilla-not-before`
-  std::vector<Bytes> buffers = {};            // they own the records' bytes
+  std::map<Offset, std::string> errors = {};   // of the records with an invalid `flotilla-not-before`
+  std::map<Offset, std::string> letters = {};  // the source topics of dead letters that were written to this topic, if not `dead_letters`
+  std::vector<Bytes> buffers = {};             // they own the records' bytes
   size_t memory_bytes = 0;
 
   // The index of the first record at or after `offset`.
@@ -48,7 +50,7 @@ struct RecordRange {
 };
 
 size_t UncompressedBytes(const std::vector<partition::FetchedBatch>& batches);
-// Fills `range`, whose first four fields are set. Lowers its end if the batches are too large after decompression. DATA_LOSS.
+// Fills `range`, whose first five fields are set. Lowers its end if the batches are too large after decompression. DATA_LOSS.
 Result<RecordRange> IndexBatches(RecordRange range, std::vector<partition::FetchedBatch> batches);
 
 }  // namespace flotilla::broker

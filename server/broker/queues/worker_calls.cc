@@ -141,9 +141,24 @@ void WorkerCalls::SubscribeAndTake(uint64_t call, const v1::TakeRequest& request
   for (const std::string& text : request.topics()) {
     if (queue == nullptr || !queue->IsSubscribed(text)) added.push_back(text);
   }
+  if (request.existing_only() && !added.empty()) return TakeWithout(added, call, request, settled, coordinator);
   const Resolving resolving{.call = call, .coordinator = &coordinator, .generation = coordinator.generation()};
   follower_.Resolve(std::move(added), DeadLetterTopicFor(request, queue), *StartOf(request.start()),
                     std::bind_front(&WorkerCalls::OnTakeResolved, this, resolving, request, settled));
+}
+
+void WorkerCalls::TakeWithout(const std::vector<std::string>& removed, uint64_t call, v1::TakeRequest request, SettledOutcomes settled,
+                              Coordinator& coordinator) {
+  const auto is_removed = [&removed](const std::string& text) { return std::ranges::count(removed, text) != 0; };
+  TopicTexts& topics = *request.mutable_topics();
+  topics.erase(std::remove_if(topics.begin(), topics.end(), is_removed), topics.end());
+  const bool deleted = coordinator.queues().Find(request.queue()) == nullptr;
+  const std::string message = "queue " + Quoted(request.queue()) +
+                              (deleted ? " was deleted" : " no longer reads " + Quoted(removed.front())) +
+                              "; a new worker would start over, and run finished jobs again";
+  if (topics.empty()) return FailWhenConfirmed(call, coordinator, Refuse(Refusal::kQueueNotFound, message).With("queue", request.queue()));
+  settled.removed_topics = message;
+  TakesOf(coordinator, request.queue()).Add(call, request, std::move(settled));
 }
 
 void WorkerCalls::OnTakeResolved(const Resolving& resolving, const v1::TakeRequest& request, const SettledOutcomes& settled,

@@ -51,6 +51,9 @@ class WorkerCalls final : public QueueDelivery {
   void OnSettled(Coordinator& coordinator, queues::Queue& queue);
   bool IsSubscribed(const queues::Queue& queue, const v1::TakeRequest& request) const;
   void SubscribeAndTake(uint64_t call, const v1::TakeRequest& request, const SettledOutcomes& settled, Coordinator& coordinator);
+  // For `existing_only`: serves the request without the names and prefixes that the queue no longer has.
+  void TakeWithout(const std::vector<std::string>& removed, uint64_t call, v1::TakeRequest request, SettledOutcomes settled,
+                   Coordinator& coordinator);
   void OnTakeResolved(const Resolving& resolving, const v1::TakeRequest& request, const SettledOutcomes& settled,
                       Result<Resolved> resolved);
   void OnCreateResolved(const Resolving& resolving, const v1::CreateQueueRequest& request, Result<Resolved> resolved);

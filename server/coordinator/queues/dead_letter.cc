@@ -17,8 +17,8 @@ namespace flotilla::queues {
 namespace {
 
 // A dead letter ends with these headers, in this order. Only a wrapped one has kWrappedHeader after them, so the headers of the original
-// record cannot be mistaken for them.
-constexpr std::array<std::string_view, 6> kLetterHeaders = {"flotilla-queue",  "flotilla-topic",    "flotilla-partition",
+// record cannot be mistaken for them. kDeadLetterTopicHeader precedes them, so older versions can decode the letter.
+constexpr std::array<std::string_view, 6> kLetterHeaders = {"flotilla-queue",  kSourceTopicHeader,  "flotilla-partition",
                                                             "flotilla-offset", "flotilla-attempts", "flotilla-error"};
 constexpr int kLetterHeaderCount = static_cast<int>(kLetterHeaders.size());
 constexpr std::string_view kWrappedHeader = "flotilla-wrapped";
@@ -29,7 +29,7 @@ constexpr size_t kWrappedKeyBytesMax = 1024;
 constexpr std::array kWrapLevels = {3, 12};
 constexpr int kWrapWindowLog = 25;
 static_assert(size_t{1} << kWrapWindowLog == partition::limits::kRecordBytesMax);
-static_assert(limits::kErrorBytesMax + kWrappedKeyBytesMax + 2 * limits::kTopicTextBytesMax + 512 < kDeadLetterOverheadBytes);
+static_assert(limits::kErrorBytesMax + kWrappedKeyBytesMax + 3 * limits::kTopicTextBytesMax + 512 < kDeadLetterOverheadBytes);
 
 void AddLetterHeader(std::string_view name, std::string_view value, v1::Record* record) {
   v1::Header& header = *record->add_headers();
@@ -44,15 +44,16 @@ void AddLetterHeaders(const DeadLetter& letter, std::string_view error, v1::Reco
                                                                  std::to_string(letter.offset.value()),
                                                                  std::to_string(letter.attempts),
                                                                  std::string(error)};
+  AddLetterHeader(kDeadLetterTopicHeader, letter.dead_letter_topic, record);
   for (size_t i = 0; i < values.size(); ++i) AddLetterHeader(kLetterHeaders.at(i), values.at(i), record);
 }
 
 // Nothing: the letter would exceed the limits.
 std::optional<v1::Record> PlainLetter(const DeadLetter& letter, std::string_view error, size_t bytes_max) {
-  if (static_cast<size_t>(letter.record.headers_size()) + kLetterHeaders.size() > partition::limits::kRecordHeadersMax) return std::nullopt;
   v1::Record plain = letter.record;
   AddLetterHeaders(letter, error, &plain);
-  if (plain.ByteSizeLong() > bytes_max) return std::nullopt;
+  if (static_cast<size_t>(plain.headers_size()) > partition::limits::kRecordHeadersMax || plain.ByteSizeLong() > bytes_max)
+    return std::nullopt;
   return plain;
 }
 
@@ -153,12 +154,14 @@ std::optional<DeadLetter> DecodeDeadLetter(std::string_view serialized) {
     return std::nullopt;
   }
   letter.offset = Offset{offset};
+  const int names_topic = first > 0 && record.headers(first - 1).key() == kDeadLetterTopicHeader ? 1 : 0;
+  if (names_topic != 0) letter.dead_letter_topic = value(-1);
   if (wrapped) {
     std::optional<v1::Record> original = DecompressRecord(record.value());
     if (!original) return std::nullopt;
     letter.record = *std::move(original);
   } else {
-    record.mutable_headers()->DeleteSubrange(first, kLetterHeaderCount);
+    record.mutable_headers()->DeleteSubrange(first - names_topic, kLetterHeaderCount + names_topic);
     letter.record = std::move(record);
   }
   return letter;

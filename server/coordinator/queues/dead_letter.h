@@ -16,7 +16,12 @@ namespace flotilla::queues {
 // The added headers take less than this.
 inline constexpr size_t kDeadLetterOverheadBytes = 4096;
 
+// A copy of a letter in another topic still names the topic that the letter was written to.
+inline constexpr std::string_view kDeadLetterTopicHeader = "flotilla-dead-letter-topic";
+inline constexpr std::string_view kSourceTopicHeader = "flotilla-topic";
+
 struct DeadLetter {
+  std::string dead_letter_topic;  // empty in the letters of older versions
   std::string queue;
   // Of the original record.
   std::string topic;

@@ -183,6 +183,7 @@ void Queue::EraseSource(SourceId source) {
 void Queue::RemoveSource(SourceId source) {
   const size_t before = jobs_.all().size();
   const SourceKey key = sources_.at(source).key;
+  if (key.redriven()) SkipTo(source, sources_.at(source).redriven_end, true);
   TopicCounters& counters = Count(key.topic);
   EraseSource(source);
   if (key.redriven()) ForgetDeletedLetters(key.topic);
@@ -241,10 +242,11 @@ void Queue::Restore(const Job& job) { Add(job); }
 void Queue::SkipTo(SourceId source, Offset next, bool lost) {
   if (next <= sources_.at(source).next) return;
   Source& read = ChangeSource(source);
-  // A dead-letter topic may have the letters of other topics and queues.
-  if (lost && !read.key.redriven()) {
-    Count(read.key.topic).lost += next - read.next;
-    unreported_lost_ += next - read.next;
+  // Dead letters are jobs only once they are redriven. The letters of other topics and queues between them count too.
+  const Offset jobs_end = read.key.redriven() ? std::min(next, read.redriven_end) : next;
+  if (lost && jobs_end > read.next) {
+    Count(read.key.topic).lost += jobs_end - read.next;
+    unreported_lost_ += jobs_end - read.next;
   }
   read.next = next;
 }
@@ -409,10 +411,11 @@ void Queue::EndDelivery(JobId id, Job job, const v1::Outcome& outcome, Now now) 
   }
 }
 
-// Any of a worker's jobs may have killed it. So only a job that was alone loses an attempt, and the others are tried alone next.
+// Any of a worker's jobs may have killed it, so only a job that was alone loses an attempt. Most crashes are no job's fault, and suspects
+// run one at a time. So the other jobs become suspects only if an earlier delivery also ended without using an attempt.
 void Queue::Expire(JobId id, Job job, Now now) {
   job.expired = true;
-  job.suspect = true;
+  job.suspect = job.alone || job.deliveries > job.failed_attempts + 1U;
   if (!job.alone) return Requeue(id, job, milliseconds::zero(), now);
   Fail(id, job, "the lease expired", milliseconds::zero(), now);
 }
@@ -435,6 +438,27 @@ void Queue::MarkDead(JobId id, Job job, std::string_view error) {
   job.time_ms = 0;
   Store(id, job);
   dead_jobs_.emplace(id, dead_jobs_.size() < limits::kUnwrittenDeadLettersMax ? ShortenedError(error) : std::string_view());
+}
+
+// --- An operator's changes
+
+std::optional<JobId> Queue::JobAt(SourceId source, Offset offset) const {
+  const std::vector<JobId> found = JobsOf(source, offset, offset + 1);
+  return found.empty() ? std::nullopt : std::optional(found.front());
+}
+
+void Queue::Hasten(JobId id) {
+  Job job = *jobs_.Find(id);
+  CHECK(job.state != JobState::kInFlight && job.state != JobState::kDead) << id;
+  job.time_ms = 0;
+  Store(id, job);
+}
+
+void Queue::Reject(JobId id, std::string_view error) {
+  Job job = *jobs_.Find(id);
+  if (job.state == JobState::kDead) return;
+  job.expired = true;  // any outcome of its last delivery is stale
+  MarkDead(id, job, error);
 }
 
 // --- Transactions

@@ -169,6 +169,14 @@ class Queue {
   CommitVerdict CheckCommit(std::span<const Receipt> receipts) const;
   void Commit(std::span<const Receipt> receipts);
 
+  // --- An operator's changes
+
+  std::optional<JobId> JobAt(SourceId source, Offset offset) const;
+  // Ends the job's wait for a time. It is neither in flight nor dead.
+  void Hasten(JobId id);
+  // Makes the job dead, in any state.
+  void Reject(JobId id, std::string_view error);
+
   // --- Dead letters
 
   // The dead jobs whose letters are not written, with their errors.

@@ -14,6 +14,8 @@ constexpr std::string_view kNotBeforeHeader = "flotilla-not-before";
 // As seconds these are the years 2001 to 5138. As milliseconds they end in 1973, so the job would run at once.
 constexpr int64_t kLikeSecondsMin = 1'000'000'000;
 constexpr int64_t kLikeSecondsEnd = 100'000'000'000;
+// As milliseconds this is the year 5138, and as microseconds 1973.
+constexpr int64_t kLikeMicrosecondsMin = 1000 * kLikeSecondsEnd;
 constexpr size_t kDateBytes = std::string_view("2026-01-31").size();
 constexpr size_t kTimeTextBytesMax = 64;
 
@@ -58,6 +60,7 @@ Result<int64_t> ParseNotBefore(std::string_view value) {
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
   if (error == std::errc() && end == text.data() + text.size() && number >= 0) {
     if (number >= kLikeSecondsMin && number < kLikeSecondsEnd) return BadNotBefore(value, "that looks like seconds, use milliseconds");
+    if (number >= kLikeMicrosecondsMin) return BadNotBefore(value, "that looks like microseconds or nanoseconds, use milliseconds");
     return number;
   }
   if (const std::optional<int64_t> time = ParseRfc3339(text)) return std::max<int64_t>(*time, 0);

@@ -262,6 +262,7 @@ struct PutResult {
     }
     out.Varint(7, result.compaction_revision.value());
     if (result.oldest_open) PutMessage(out, 8, *result.oldest_open);
+    out.Varint(9, result.compaction_point.value());
   }
 };
 
@@ -306,6 +307,7 @@ Result<ForwardAnswer> DecodeForwardAnswer(const Bytes& encoded) {
   LeaderHint leader;
   Lookup lookup;
   LogIndex compaction_revision;
+  Offset compaction_point;
   std::optional<partition::OpenTransaction> oldest_open;
   while (in.Next()) {
     switch (in.field()) {
@@ -320,6 +322,7 @@ Result<ForwardAnswer> DecodeForwardAnswer(const Bytes& encoded) {
         break;
       case 7: compaction_revision = LogIndex{in.Varint()}; break;
       case 8: ReadMessage(in, &oldest_open.emplace(partition::OpenTransaction{})); break;
+      case 9: compaction_point = Offset{in.Varint()}; break;
       default: in.Skip();
     }
   }
@@ -331,6 +334,7 @@ Result<ForwardAnswer> DecodeForwardAnswer(const Bytes& encoded) {
   answer.leader_epoch = leader.epoch;
   if (auto* fetched = std::get_if<FetchResult>(&answer.result)) {
     fetched->compaction_revision = compaction_revision;
+    fetched->compaction_point = compaction_point;
     fetched->oldest_open = oldest_open;
   }
   CopySmallShare(encoded.size(), &answer);

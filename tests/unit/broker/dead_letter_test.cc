@@ -43,6 +43,7 @@ std::string OriginalRecordOf(const v1::Record& encoded) {
 
 TEST(DeadLetterTest, ALetterIsTheRecordWithItsOriginAsHeaders) {
   DeadLetter letter = LetterWithValue("hello");
+  letter.dead_letter_topic = "failed";
   letter.record.set_key("alice");
   letter.record.set_timestamp_ms(12);
   letter.record.add_headers()->set_key("trace");
@@ -50,8 +51,8 @@ TEST(DeadLetterTest, ALetterIsTheRecordWithItsOriginAsHeaders) {
   EXPECT_EQ(encoded.key(), "alice");
   EXPECT_EQ(encoded.value(), "hello");
   EXPECT_EQ(HeadersText(encoded),
-            "trace= flotilla-queue=mailer flotilla-topic=mails flotilla-partition=2 flotilla-offset=70 flotilla-attempts=5 "
-            "flotilla-error=no such mailbox ");
+            "trace= flotilla-dead-letter-topic=failed flotilla-queue=mailer flotilla-topic=mails flotilla-partition=2 flotilla-offset=70 "
+            "flotilla-attempts=5 flotilla-error=no such mailbox ");
   const DeadLetter decoded = DecodeDeadLetter(encoded.SerializeAsString()).value();
   EXPECT_EQ(EncodeDeadLetter(decoded, kAnyLetterBytes)->SerializeAsString(), encoded.SerializeAsString());
   EXPECT_EQ(decoded.record.SerializeAsString(), letter.record.SerializeAsString());
@@ -78,9 +79,17 @@ TEST(DeadLetterTest, ALetterOfALetterKeepsTheInnerHeaders) {
   }
 }
 
-TEST(DeadLetterTest, ARecordIsWrappedFrom995Headers) {
+TEST(DeadLetterTest, ALetterOfAnOlderVersionDoesNotNameItsTopic) {
   DeadLetter letter = LetterWithValue("v");
-  for (int i = 0; i < 994; ++i) letter.record.add_headers()->set_key("h");
+  letter.record.add_headers()->set_key("trace");
+  v1::Record older = *EncodeDeadLetter(letter, kAnyLetterBytes);
+  older.mutable_headers()->DeleteSubrange(1, 1);
+  EXPECT_EQ(OriginalRecordOf(older), letter.record.SerializeAsString());
+}
+
+TEST(DeadLetterTest, ARecordIsWrappedFrom994Headers) {
+  DeadLetter letter = LetterWithValue("v");
+  for (int i = 0; i < 993; ++i) letter.record.add_headers()->set_key("h");
   EXPECT_EQ(EncodeDeadLetter(letter, kAnyLetterBytes)->headers_size(), 1000);
   letter.record.add_headers()->set_key("h");
   const v1::Record wrapped = *EncodeDeadLetter(letter, kAnyLetterBytes);

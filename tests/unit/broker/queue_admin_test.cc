@@ -347,7 +347,7 @@ TEST_F(QueueAdminTest, ARedrivenJobThatDiesAgainKeepsItsOrigin) {
     EXPECT_EQ(Redrive(), 1);
   }
   const v1::Job second = Take(2, "q.dead", "reader").at(1);
-  EXPECT_EQ(second.headers_size(), 6);
+  EXPECT_EQ(second.headers_size(), 7);
   EXPECT_EQ(queues::DecodeDeadLetter(RecordOf(second)).value().offset, Offset{1});
 }
 
@@ -496,8 +496,63 @@ TEST_F(QueueAdminTest, WithAccessControlAnOrdinaryTopicGetsLettersOnlyIfTheQueue
   auto alter = About<v1::AlterQueueRequest>();
   alter.mutable_settings()->set_dead_letter_topic("q.dead");
   Expect<v1::AlterQueueResponse>("QueueService/AlterQueue", alter);
+  EXPECT_THAT(AwaitBlockedNotice(), HasSubstr("--set transactions=true"));
+  EXPECT_FALSE(FindTopic("q.dead")->configs.contains("transactions"));
+  SetTopicSetting("q.dead", "transactions", "true");
   TickUntil([this] { return Get().counts().dead_total() == 1; });
   EXPECT_FALSE(FindTopic("q.dead")->configs.contains("dead_letters_of"));
+}
+
+TEST_F(QueueAdminTest, AUserNeitherListsNorChangesNorRedrivesTheJobsOfAnotherTopic) {
+  CreateTopic("secret");
+  ProduceValues({"a", "b"}, "secret");
+  Reject(1, "secret");
+  TickUntil([this] { return Get().counts().dead_total() == 1; });
+  ASSERT_EQ(Take(1, "secret").size(), 1U);
+  EnableAccessControl();
+  auto list = About<v1::GetQueueRequest>();
+  list.set_jobs_max(10);
+  EXPECT_EQ(Expect<v1::GetQueueResponse>("QueueService/GetQueue", list).unfinished().jobs_size(), 1);
+  EXPECT_EQ(Expect<v1::GetQueueResponse>("QueueService/GetQueue", list, "alice").unfinished().jobs_size(), 0);
+  auto reject = About<v1::AlterQueueRequest>();
+  reject.mutable_reject_job()->set_topic("secret");
+  reject.mutable_reject_job()->set_offset(1);
+  EXPECT_EQ(StatusOf("QueueService/AlterQueue", reject, "alice").reason(), Reason::kInvalidArgument);
+  const Status denied = StatusOf("QueueService/RedriveQueue", About<v1::RedriveQueueRequest>(), "alice");
+  EXPECT_EQ(RefusalOf(denied), Refusal::kPermissionDenied);
+  EXPECT_THAT(denied.ToString(), testing::Not(HasSubstr("secret")));
+  EXPECT_TRUE(StatusOf("QueueService/AlterQueue", reject).ok());
+}
+
+TEST_F(QueueAdminTest, ADelayBeyondTheRetentionIsADeadLetter) {
+  v1::Record late = WithValue("late");
+  late.add_headers()->set_key("flotilla-not-before");
+  late.mutable_headers(0)->set_value("2400-01-01T00:00:00Z");
+  Produce({late});
+  EXPECT_THAT(Take(1), IsEmpty());
+  TickUntil([this] { return Get().counts().dead_total() == 1; });
+  EXPECT_THAT(Take(1, "q.dead", "reader").at(0).headers().rbegin()->value(), HasSubstr("raise the topic's retention_ms"));
+}
+
+TEST_F(QueueAdminTest, APrefixSkipsTheLettersOfItsOwnTopicsButNotCopiesOfThem) {
+  CreateTopic("jobs.again");
+  ProduceValues({"bad"});
+  CreateQueue("q", {"jobs*"});
+  auto alter = About<v1::AlterQueueRequest>();
+  alter.mutable_settings()->set_dead_letter_topic("jobs.letters");
+  Expect<v1::AlterQueueResponse>("QueueService/AlterQueue", alter);
+  CreateTopic("jobs.letters");
+  Reject(1, "jobs*");
+  TickUntil([this] { return Get().counts().dead_total() == 1; });
+  EXPECT_EQ(Take(5, "jobs*", "other").size(), 1U);
+  EXPECT_EQ(Get("other").counts().lost_total(), 0);
+
+  const std::vector<v1::Job> letters = Take(5, "jobs.letters", "reader");
+  ASSERT_EQ(letters.size(), 1U);
+  v1::Record copy;
+  ASSERT_TRUE(copy.ParseFromString(RecordOf(letters[0])));
+  Produce({copy}, "jobs.again");
+  EXPECT_EQ(Take(5, "jobs*", "other").size(), 1U);
 }
 
 }  // namespace

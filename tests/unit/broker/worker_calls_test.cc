@@ -341,6 +341,84 @@ TEST_F(WorkerCallsTest, ADeletedQueueEndsItsTakesAndANewOneStartsAgain) {
   EXPECT_EQ(Settle(before.jobs(0)), v1::OUTCOME_RESULT_STALE);
 }
 
+TEST_F(WorkerCallsTest, ARunningWorkerNeitherAddsARemovedTopicNorCreatesADeletedQueue) {
+  CreateTopic("u");
+  Produce({"a"});
+  v1::TakeRequest request = TakeOf(5);
+  request.add_topics("u");
+  ASSERT_EQ(Settle(Take(request).jobs(0)), v1::OUTCOME_RESULT_APPLIED);
+  request.set_existing_only(true);
+  auto removal = Named<v1::AlterQueueRequest>();
+  removal.add_remove_topics("t");
+  ASSERT_TRUE(Call("QueueService/AlterQueue", removal).ok());
+  Produce({"b"}, "u");
+  const v1::TakeResponse without = Take(request);
+  EXPECT_THAT(Values(without), ElementsAre("b"));
+  EXPECT_THAT(Notices(without), ElementsAre(v1::QUEUE_NOTICE_KIND_TOPIC_MISSING));
+
+  auto deletion = Named<v1::DeleteQueueRequest>();
+  deletion.set_force(true);
+  ASSERT_TRUE(Call("QueueService/DeleteQueue", deletion).ok());
+  EXPECT_EQ(RefusalOf(Call("QueueService/Take", request).status()), Refusal::kQueueNotFound);
+  EXPECT_EQ(RefusalOf(Call("QueueService/GetQueue", Named<v1::GetQueueRequest>()).status()), Refusal::kQueueNotFound);
+}
+
+class AddedPartitionsTest : public WorkerCallsTest {
+ protected:
+  void AddPartitions(int count) {
+    v1::AddPartitionsRequest request;
+    request.mutable_topic()->set_name("t");
+    request.set_partition_count(count);
+    CHECK(Call("AdminService/AddPartitions", request).ok());
+    pair_.Ticks(2);
+  }
+  void ProduceOfOneKey(uint32_t partition, const Strings& values) {
+    v1::RecordSet set = RecordsWith(values);
+    for (v1::Record& record : *set.mutable_records()) record.set_key("k");
+    pair_.Produce("t", partition, set, partition::Codec::kLz4);
+    pair_.Ticks(1);
+  }
+  // Returns the first character of each value.
+  std::string FinishJobs(size_t count) {
+    v1::TakeRequest request = TakeOf(10, 5000);
+    request.mutable_settings()->set_order(v1::QUEUE_ORDER_KEY);
+    std::string order;
+    while (order.size() < count) {
+      const v1::TakeResponse response = Take(request);
+      if (response.jobs_size() != 1) break;
+      order += response.jobs(0).value().front();
+      Settle(response.jobs(0));
+    }
+    return order;
+  }
+};
+
+TEST_F(AddedPartitionsTest, AKeyKeepsItsOrderWhereverItMoves) {
+  ProduceOfOneKey(0, {"1", "2"});
+  AddPartitions(3);
+  ProduceOfOneKey(0, {"3"});  // from a producer that has not seen the change
+  ProduceOfOneKey(2, {"4", "5"});
+  ProduceOfOneKey(2, {"6"});
+  AddPartitions(4);
+  ProduceOfOneKey(1, {"7", "8", "9"});
+  EXPECT_EQ(FinishJobs(9), "123456789");
+}
+
+TEST_F(AddedPartitionsTest, LaterRecordsDoNotUseUpTheReadAheadOfEarlierOnes) {
+  AddPartitions(4);
+  const auto large = [](char first) { return first + std::string(999'999, 'x'); };
+  for (const char first : {'1', '2', '3'}) ProduceOfOneKey(3, Strings(3, large(first)));
+  for (uint32_t partition = 0; partition < 3; ++partition) ProduceOfOneKey(partition, Strings(20, large('4')));
+  EXPECT_EQ(FinishJobs(10), "1112223334");
+}
+
+TEST_F(AddedPartitionsTest, AnUnavailablePartitionHoldsBackTheOthersOnlyUntilItsFetchFails) {
+  AddPartitions(2);  // one on each node
+  for (uint32_t partition = 0; partition < 2; ++partition) ProduceOfOneKey(partition, {"a", "b"});
+  pair_.LoseForwardedParts();
+  EXPECT_EQ(FinishJobs(2), "ab");
+}
+
 TEST_F(WorkerCallsTest, AQueueIsCreatedOnceAndKeepsItsOrder) {
   auto create = Named<v1::CreateQueueRequest>();
   create.add_topics("t");

@@ -37,6 +37,12 @@ class CliTest : public ::testing::Test {
   std::string err;
 };
 
+TEST_F(CliTest, ANewTopicWithoutLeadersIsAPartialFailure) {
+  EXPECT_EQ(Run({"topic", "create", "leaderless"}), kExitPartial);
+  EXPECT_THAT(err, HasSubstr("not every partition has a leader"));
+  EXPECT_EQ(Run({"topic", "create", "leaderless2", "-o", "json"}), kExitPartial);
+}
+
 TEST_F(CliTest, ATopicIsCreatedListedAndDeleted) {
   EXPECT_EQ(Run({"topic", "create", "logs", "-p", "2"}), kExitOk) << err;
   EXPECT_THAT(broker.last_request(), HasSubstr("request_id"));

@@ -43,7 +43,7 @@ void ModelQueue::Advance(int64_t now) {
     if (job.not_before <= now) job.not_before = 0;
     if (job.lease_end == 0 || job.lease_end > now) continue;
     job.lease_end = 0;
-    job.suspect = true;
+    job.suspect = job.alone || job.deliveries > job.failed + 1;
     if (job.alone) Fail(job, 0, now);
   }
 }

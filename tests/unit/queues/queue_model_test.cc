@@ -320,7 +320,8 @@ class ModelRun {
     } else if (choice == 2) {
       queue().RemoveSource(source);
       model().Lose([&](const ModelJob& job) { return job.source == key; });
-      model().sources.erase(key);
+      const ModelSource removed = model().sources.extract(key).mapped();
+      if (removed.redriven_end > removed.next) model().counters.at(key.topic).lost += removed.redriven_end - removed.next;
       if (key.redriven()) model().counters.at(key.topic).redrivable = 0;
     } else if (choice == 3) {
       ChangeOrder();

@@ -158,11 +158,24 @@ TEST_F(QueueTest, AllDueJobsComeWithoutANewRecordAndNoneIsEarly) {
   for (const size_t count : {10, 10, 5}) EXPECT_THAT(Take(10), SizeIs(count));
 }
 
+TEST_F(QueueTest, AfterOneCrashTheJobsAreRedeliveredTogether) {
+  ReadMany(20);
+  ASSERT_THAT(Take(20, true), SizeIs(20));
+  Pass(kLease);
+  ReadMany(180);
+  const std::vector<Delivery> again = Take(30, true);
+  ASSERT_THAT(again, SizeIs(30));
+  EXPECT_FALSE(again[0].suspect);
+  EXPECT_EQ(again[0].receipt.delivery, 2u);
+}
+
 TEST_F(QueueTest, APoisonRecordUsesNoAttemptsOfItsNeighbours) {
   LimitDeliveries(1);
   ReadMany(3);
-  ASSERT_THAT(Take(), SizeIs(3));
-  Pass(kLease);
+  for (int crash = 0; crash < 2; ++crash) {
+    ASSERT_THAT(Take(), SizeIs(3));
+    Pass(kLease);
+  }
   EXPECT_EQ(counters().failed, 0u);
   Read();
   for (uint64_t offset = 0; offset < 3; ++offset) {
@@ -185,6 +198,21 @@ TEST_F(QueueTest, AnExpiryOfASingleJobIsAnAttemptUnlessItsWorkerIsConcurrent) {
   Pass(kLease);
   EXPECT_EQ(Take().at(0).attempt, 1u);
   EXPECT_EQ(Take().at(0).attempt, 2u);
+}
+
+TEST_F(QueueTest, AnOperatorsChangesOfJobsSurviveAFailover) {
+  OrderByKey();
+  for (const char* key : {"a", "a", "b"}) Read(key);
+  const std::vector<Delivery> taken = Take();
+  ASSERT_THAT(taken, SizeIs(2));
+  Retry(taken[1].receipt, 100'000);
+  queue().Reject(queue().JobAt(0, Offset{0}).value(), "stuck");
+  queue().Hasten(queue().JobAt(0, Offset{2}).value());
+  EXPECT_EQ(queue().JobAt(0, Offset{3}), std::nullopt);
+  FailOver();
+  EXPECT_EQ(Done(taken[0].receipt), v1::OUTCOME_RESULT_STALE);
+  EXPECT_THAT(queue().dead_jobs(), ElementsAre(Pair(JobId{1}, "stuck")));
+  EXPECT_THAT(TakeOffsets(), ElementsAre(1, 2));
 }
 
 // --- Order per key

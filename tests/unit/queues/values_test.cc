@@ -41,6 +41,9 @@ TEST(QueueRecordFactsTest, NotBeforeIsMillisecondsOrRfc3339RoundedUp) {
     EXPECT_FALSE(ParseNotBefore(bad).ok()) << bad;
   }
   EXPECT_THAT(std::string(ParseNotBefore("1700000000").status().message()), HasSubstr("looks like seconds"));
+  for (const char* finer : {"1700000000123456", "1700000000123456789"}) {
+    EXPECT_THAT(std::string(ParseNotBefore(finer).status().message()), HasSubstr("looks like microseconds or nanoseconds"));
+  }
   // The message is stored as UTF-8.
   EXPECT_THAT(std::string(ParseNotBefore("\xff").status().message()), HasSubstr("\\xff"));
   EXPECT_TRUE(IsNotBeforeHeader("Flotilla-Not-Before"));

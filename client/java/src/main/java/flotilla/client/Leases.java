@@ -41,6 +41,7 @@ final class Leases {
   private final CompletableFuture<Void> settled = new CompletableFuture<>();
   /** Of the last response. Only for the thread that takes. */
   private List<QueueNotice> notices = List.of();
+  private boolean connected;
 
   // Guarded by this.
   private final Set<ByteString> held = new HashSet<>();
@@ -98,7 +99,7 @@ final class Leases {
 
   /** Waits for a free slot, and makes one attempt. Returns jobs that may start now; each must be finished. */
   List<Job> take() {
-    TakeRequest.Builder next = request.toBuilder().setMaxWaitMs(TAKE_WAIT_MS);
+    TakeRequest.Builder next = request.toBuilder().setMaxWaitMs(TAKE_WAIT_MS).setExistingOnly(connected);
     List<NamedOutcome> outcomes;
     synchronized (this) {
       if (!await(this::mayTake, Long.MAX_VALUE)) {
@@ -192,6 +193,7 @@ final class Leases {
       putBack(outcomes);
       return List.of();
     }
+    connected = true;
     report(outcomes, response.getResultsList());
     response.getNoticesList().stream().filter(notice -> !notices.contains(notice))
         .forEach(notice -> takes.warn(notice.getMessage()));
