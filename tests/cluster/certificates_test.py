@@ -65,10 +65,14 @@ class RevocationTest(CertificateScene):
         victim = self.cluster.leader_of(self.topic)
         name, others = f"n{victim.number}", self.cluster.others(victim)
         self.certificates.revoke(name)
-        wait_until(
-            "the others have ended their streams to it", lambda: all("was revoked" in node.log() for node in others), ENDS_WITHIN_S
-        )
+
+        def refuses(log, node):
+            return any(f"address={node.peer_address} " in line and "was revoked" in line for line in log.splitlines())
+
+        wait_until("the others have ended its streams", lambda: all(refuses(victim.log(), node) for node in others), ENDS_WITHIN_S)
         wait_until("another node leads", lambda: self.cluster.leader_of(self.topic, via=others[0]) is not victim)
+        # A node checks the certificate before each message, and a follower may have none for another follower.
+        wait_until("the leader sends it nothing", lambda: refuses(self.cluster.leader_of(self.topic, via=others[0]).log(), victim))
         self.assert_written(others[0].client.write(self.topic, b"without it"))
         impostor = self.connect(self.certificates.environment(name), others[0].peer_address)
         with failing() as refused:
