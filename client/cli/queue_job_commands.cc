@@ -19,7 +19,7 @@ constexpr int kListedJobsMax = 10'000;
 struct JobCommandOptions {
   std::string queue;
   v1::JobStatus status = v1::JOB_STATUS_UNSPECIFIED;
-  int count = 100;
+  int limit = 100;
   std::string partition;
   int64_t offset = 0;
 };
@@ -50,14 +50,14 @@ int FailOnOlderCoordinator(Session& session) {
 int ListQueueJobs(Session& session, const JobCommandOptions& options) {
   v1::GetQueueRequest request;
   request.set_queue(options.queue);
-  request.set_jobs_max(options.count);
+  request.set_jobs_max(options.limit);
   request.set_job_status(options.status);
   v1::GetQueueResponse queue;
   if (client::Error error = session.Call(QueueMethod("GetQueue"), request, &queue); !error.ok()) return session.Fail(error);
   if (!queue.has_unfinished()) return FailOnOlderCoordinator(session);
   if (session.json()) session.PrintJson(queue.unfinished());
   else PrintJobs(session, queue.unfinished());
-  if (queue.unfinished().truncated()) session.Say("there are more jobs; raise --count, or select some with --state");
+  if (queue.unfinished().truncated()) session.Say("there are more jobs; raise --limit, or select some with --state");
   if (queue.counts().unread() != 0) {
     session.Say("not listed: " + std::to_string(queue.counts().unread()) +
                 " unread offsets; a queue reads only while workers ask for jobs");
@@ -114,7 +114,7 @@ void AddQueueJobCommands(Command queue, Session& session) {
   command
       .AddChoice("--state", options.status, states, "Only ready, in-flight, waiting-for-time, waiting-for-key or dead jobs; default: all")
       .ValueName("STATE");
-  command.AddOption("-n,--count", options.count, "Most jobs to list").InRange(1, kListedJobsMax);
+  command.AddOption("-n,--limit", options.limit, "Most jobs to list").InRange(1, kListedJobsMax);
   AddJobChangeVerb(queue, session, "hasten", "Deliver one job now, without its retry backoff or delay", /*rejects=*/false);
   AddJobChangeVerb(queue, session, "reject", "Make one job a dead letter", /*rejects=*/true);
 }

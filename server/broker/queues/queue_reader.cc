@@ -33,9 +33,11 @@ constexpr int64_t kStaleProducerMillis = int64_t{10} * 60 * 1000;
 
 // The last time at which keys may have moved to other partitions. 0: never. The origin of a copy may have gained partitions at any time
 // before the copy was created.
-int64_t KeysMovedAtMillis(const metadata::Topic& topic) {
-  const bool copied = topic.mode != nullptr && !topic.mode->copy.empty();
-  return std::max(topic.partitions_added_at_ms, copied ? topic.created_at_ms : 0);
+int64_t KeysMovedAtMillis(const metadata::Image& image, const Uuid& id) {
+  const metadata::Topic* topic = TopicInUse(image, id);
+  if (topic == nullptr) return 0;
+  const bool copied = topic->mode != nullptr && !topic->mode->copy.empty();
+  return std::max(topic->partitions_added_at_ms, copied ? topic->created_at_ms : 0);
 }
 
 // The sources of a queue share half of the read-ahead in each round of fetches.
@@ -181,18 +183,19 @@ bool QueueReader::Admit(queues::Queue& queue, const Topics& topics, size_t wante
   }
   if (deliverable >= wanted) return true;
   const size_t ready_max = queue.jobs().count(JobState::kReady) + wanted - deliverable;
-  Topics held_back;
-  for (const Uuid& id : topics) {
-    const metadata::Topic* topic = queue.settings().order() == v1::QUEUE_ORDER_KEY ? TopicInUse(member_.image(), id) : nullptr;
-    const int64_t moved_ms = topic == nullptr ? 0 : KeysMovedAtMillis(*topic);
-    if (moved_ms != 0 && !AdmitByAppendTime(queue, id, ready_max, moved_ms + kStaleProducerMillis, now)) held_back.insert(id);
-  }
-  if (queue.jobs().count(JobState::kReady) >= ready_max) return true;
+  std::map<Uuid, bool> merged;  // by topic: the result of AdmitByAppendTime
   for (const SourceId id : SourcesInTurn(queue, topics, next_to_admit_)) {
+    if (not_loaded.contains(id)) continue;
     const queues::Source& source = queue.sources().at(id);
-    if (not_loaded.contains(id) || (held_back.contains(source.key.topic) && !source.key.redriven())) continue;
-    PartitionOf(source).held_back = false;
-    AdmitFrom(queue, id, ready_max, std::numeric_limits<int64_t>::max(), now);
+    const bool ordered = queue.settings().order() == v1::QUEUE_ORDER_KEY && !source.key.redriven();
+    const int64_t moved_ms = ordered ? KeysMovedAtMillis(member_.image(), source.key.topic) : 0;
+    if (moved_ms != 0 && !merged.contains(source.key.topic)) {
+      merged[source.key.topic] = AdmitByAppendTime(queue, source.key.topic, ready_max, moved_ms + kStaleProducerMillis, now);
+    }
+    if (moved_ms == 0 || merged.at(source.key.topic)) {
+      PartitionOf(source).held_back = false;
+      AdmitFrom(queue, id, ready_max, std::numeric_limits<int64_t>::max(), now);
+    }
     const bool enough = queue.jobs().count(JobState::kReady) >= ready_max;
     if (!enough && queue.ReadAllowance() > 0) continue;
     next_to_admit_ = static_cast<SourceId>(id + 1);

@@ -2,6 +2,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <memory>
 #include <string>
 #include <utility>
@@ -410,6 +411,20 @@ TEST_F(AddedPartitionsTest, LaterRecordsDoNotUseUpTheReadAheadOfEarlierOnes) {
   for (const char first : {'1', '2', '3'}) ProduceOfOneKey(3, Strings(3, large(first)));
   for (uint32_t partition = 0; partition < 3; ++partition) ProduceOfOneKey(partition, Strings(20, large('4')));
   EXPECT_EQ(FinishJobs(10), "1112223334");
+}
+
+TEST_F(AddedPartitionsTest, ABacklogThatIsMergedStarvesNoOtherTopic) {
+  AddPartitions(2);
+  CreateTopic("u");
+  Produce(Strings(20, "t"));
+  Produce(Strings(20, "u"), "u");
+  v1::TakeRequest request = TakeOf(1, 5000);
+  request.add_topics("u");
+  request.mutable_settings()->set_order(v1::QUEUE_ORDER_KEY);
+  Strings values;
+  for (int call = 0; call < 10; ++call) values.push_back(Take(request).jobs(0).value());
+  EXPECT_GE(std::ranges::count(values, "u"), 2);
+  EXPECT_GE(std::ranges::count(values, "t"), 2);
 }
 
 TEST_F(AddedPartitionsTest, AnUnavailablePartitionHoldsBackTheOthersOnlyUntilItsFetchFails) {
