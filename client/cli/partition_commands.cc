@@ -1,5 +1,6 @@
 
 #include <memory>
+#include <optional>
 
 #include "client/cli/admin_text.h"
 #include "client/cli/commands.h"
@@ -48,15 +49,21 @@ int List(Session& session, const ListOptions& options) {
 
 struct TransferOptions {
   std::string topic;
-  int32_t partition = 0;
+  std::optional<int32_t> partition;
   int32_t to = 0;
   bool dry_run = false;
 };
 
 int Transfer(Session& session, const TransferOptions& options) {
   v1::TransferLeadershipRequest request;
-  request.mutable_partition()->mutable_topic()->set_name(options.topic);
-  request.mutable_partition()->set_partition(options.partition);
+  if (options.partition) {
+    request.mutable_partition()->mutable_topic()->set_name(options.topic);
+    request.mutable_partition()->set_partition(*options.partition);
+  } else if (const std::optional<v1::PartitionRef> partition = ParsePartition(options.topic)) {
+    *request.mutable_partition() = *partition;
+  } else {
+    return session.FailUsage("the partition is missing; write TOPIC/NUMBER, such as orders/0");
+  }
   request.set_to_node_id(options.to);
   request.set_validate_only(options.dry_run);
   v1::TransferLeadershipResponse response;
@@ -64,8 +71,8 @@ int Transfer(Session& session, const TransferOptions& options) {
   if (session.json()) return session.PrintJson(response), kExitOk;
   if (options.dry_run) session.Say("nothing was changed");
   Table table({"TOPIC", "PARTITION", "LEADER", "EPOCH"});
-  table.Add({options.topic, std::to_string(options.partition), std::to_string(response.leader_node_id()),
-             std::to_string(response.leader_epoch())});
+  table.Add({TopicText(request.partition().topic()), std::to_string(request.partition().partition()),
+             std::to_string(response.leader_node_id()), std::to_string(response.leader_epoch())});
   table.Print(session.out());
   return kExitOk;
 }
@@ -86,8 +93,8 @@ void AddPartitionCommands(Command app, Session& session) {
 
   const Command transfer = partition.AddCommand("transfer-leader", "Transfer a partition's leadership to another replica");
   auto target = std::make_shared<TransferOptions>();
-  transfer.AddOption("TOPIC", target->topic, "Topic name").Required();
-  transfer.AddOption("PARTITION", target->partition, "Partition number").Required();
+  transfer.AddOption("TOPIC", target->topic, "Topic name, or TOPIC/NUMBER").Required();
+  transfer.AddOption("PARTITION", target->partition, "Partition number; default: the one in TOPIC");
   transfer.AddOption("--to", target->to, "Id of the new leader; default: the most up-to-date replica");
   transfer.AddFlag("--dry-run", target->dry_run, "Validate the request, and change nothing");
   transfer.OnParsed([&session, target] { session.action = [&session, target] { return Transfer(session, *target); }; });

@@ -27,7 +27,8 @@ int Upgrade(Session& session, const UpgradeOptions& options) {
   const bool rises = before != after;
   if (rises && !options.dry_run) {
     const std::string consequence = "the cluster goes from feature level " + before + " to " + after +
-                                    " permanently; versions that do not support it can no longer join";
+                                    " permanently; versions that do not support it can no longer join. Upgrade the gateways first: "
+                                    "an older one lacks the new features, and may not list every ACL";
     if (!session.Confirm(consequence, after)) return kExitUsage;
     // What was agreed to, whatever nodes have come or changed meanwhile.
     request.set_feature_level(response.feature_level());

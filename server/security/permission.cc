@@ -339,6 +339,7 @@ Need NeedOf(const SubjectGrant& grant) {
 std::tuple<Need, bool, bool> KeyOf(const SubjectGrant& grant) { return {NeedOf(grant), grant.deny(), grant.kafka()}; }
 
 std::string Describe(const Need& need) {
+  if (need.action == Action::kAdmin && need.kafka.on_cluster == Action::kDescribe) return "describe " + ResourceText(need);  // it suffices
   if (need.action == Action::kAdmin) return "administer " + ResourceText(need);
   const bool configs = need.kafka.operation == Action::kDescribeConfigs || need.kafka.operation == Action::kAlterConfigs;
   return NameOf(need.action) + (configs ? " the settings of " : " ") + ResourceText(need);

@@ -147,6 +147,7 @@ class OneNodeTest(CommandLineScene):
             f"topic trim {self.topic} -p 0 --before 1",
             f"topic add-partitions {self.topic} --total 2",
             f"partition transfer-leader {self.topic} 0 --to 1",
+            f"partition transfer-leader {self.topic}/0 --to 1",
             f"group skip dry {self.topic}/0",
         ):
             self.assertIn("nothing was changed", self.flotilla(*command.split(), "--dry-run").stderr, command)

@@ -126,6 +126,7 @@ TEST_F(NodesCliTest, AnUpgradeIsForGoodAndSoIsAskedFor) {
   EXPECT_THAT(broker.last_request(), HasSubstr("validate_only: true"));
 
   EXPECT_EQ(Run({"cluster", "upgrade"}), kExitUsage);
+  EXPECT_THAT(err, HasSubstr("Upgrade the gateways first"));
   EXPECT_THAT(err, HasSubstr("--yes"));
   EXPECT_THAT(broker.last_request(), HasSubstr("validate_only: true"));
 
