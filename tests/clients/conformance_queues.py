@@ -186,12 +186,12 @@ class WorkersTest(WithQueues):
 
     @in_each_language()
     def test_a_stale_outcome_is_logged_and_the_worker_continues(self):
-        self.fill("a:hold")
+        self.fill("a:hold", "b")
         worker = self.work()
         worker.expect("a:hold 1")
-        self.queues.DeleteQueue(queue_pb2.DeleteQueueRequest(queue=self.topic, force=True), TIMEOUT_S)
+        self.queues.AlterQueue(queue_pb2.AlterQueueRequest(queue=self.topic, reject_job={"topic": self.topic}), TIMEOUT_S)
         worker.say("go a")
-        worker.expect("a:hold 1")  # of the new queue
+        worker.expect("b 1")
         wait_until("the worker has logged it", lambda: "stale" in worker.errors())
 
     @in_each_language()
