@@ -1,8 +1,9 @@
-# The protos as three libraries, and the partitioner, which needs none of them:
+# The protos as three libraries, and two that are written by hand:
 #
 #   flotilla_messages     every message; needs protobuf alone
 #   flotilla_proto        the same and the gRPC services; for users' programs and tests. Ours call methods by name
 #   flotilla_standard     gRPC's own services, health and reflection, as messages; for the port that serves them
+#   flotilla_methods      finds a method and its traits
 #   flotilla_partitioner  where a record goes
 #
 # Includes of generated code are written as protoc does: #include "flotilla/v1/records.pb.h".
@@ -140,4 +141,5 @@ flotilla_generate(
   PLUGIN_ARGUMENTS --cpp_out=code_size:${fresh_dir})
 flotilla_generated_library(flotilla_standard CODE ${standard_code} UNITS grpc PUBLIC protobuf::libprotobuf)
 
+flotilla_library(flotilla_methods SOURCES methods.cc HEADERS none PUBLIC flotilla_messages)
 flotilla_library(flotilla_partitioner SOURCES partitioner.cc HEADERS none)

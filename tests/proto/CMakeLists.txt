@@ -14,10 +14,10 @@ add_custom_command(
 
 flotilla_test(
   proto_test
-  SOURCES catalogue_test.cc compatibility.cc compatibility_test.cc lint.cc lint_test.cc partitioner_test.cc raw_test.cc
-          ${descriptors}
+  SOURCES catalogue_test.cc compatibility.cc compatibility_test.cc lint.cc lint_test.cc methods_test.cc partitioner_test.cc
+          raw_test.cc ${descriptors}
   HEADERS message_tests
-  LIBRARIES flotilla_messages flotilla_partitioner flotilla_base)
+  LIBRARIES flotilla_methods flotilla_partitioner flotilla_base)
 target_compile_definitions(
   proto_test PRIVATE FLOTILLA_DESCRIPTORS="${descriptors}" FLOTILLA_GOLDEN_DESCRIPTORS="${golden}"
                      FLOTILLA_PROTO_DIR="${FLOTILLA_PROTO_DIR}")

@@ -1,5 +1,7 @@
 #include "tests/proto/lint.h"
 
+#include <google/protobuf/unknown_field_set.h>
+
 #include <algorithm>
 #include <cctype>
 #include <map>
@@ -172,6 +174,9 @@ bool IsReservedWord(const std::string& name) {
 std::string LastPart(const std::string& name) { return name.substr(name.rfind('.') + 1); }
 
 // All types a file declares, with a leading dot and their package, as references name them.
+// A custom option is known by what it extends and by its number.
+std::string OptionName(const std::string& extendee, int number) { return extendee + ":" + std::to_string(number); }
+
 std::set<std::string> DeclaredTypes(const FileDescriptorProto& file) {
   std::set<std::string> names;
   struct Walk {
@@ -186,6 +191,7 @@ std::set<std::string> DeclaredTypes(const FileDescriptorProto& file) {
   const std::string scope = "." + file.package();
   for (const auto& message : file.message_type()) walk.Message(message, scope);
   for (const auto& enumeration : file.enum_type()) names.insert(scope + "." + enumeration.name());
+  for (const auto& option : file.extension()) names.insert(OptionName(option.extendee(), option.number()));
   return names;
 }
 
@@ -209,6 +215,9 @@ std::set<std::string> UsedTypes(const FileDescriptorProto& file) {
     for (const auto& method : service.method()) {
       names.insert(method.input_type());
       names.insert(method.output_type());
+      google::protobuf::UnknownFieldSet options;
+      options.ParseFromString(method.options().SerializeAsString());
+      for (int i = 0; i < options.field_count(); ++i) names.insert(OptionName(".google.protobuf.MethodOptions", options.field(i).number()));
     }
   }
   return names;

@@ -3370,7 +3370,7 @@ var File_flotilla_v1_admin_proto protoreflect.FileDescriptor
 
 const file_flotilla_v1_admin_proto_rawDesc = "" +
 	"\n" +
-	"\x17flotilla/v1/admin.proto\x12\vflotilla.v1\x1a\x18flotilla/v1/common.proto\x1a\x1aflotilla/v1/metadata.proto\"\xbd\x03\n" +
+	"\x17flotilla/v1/admin.proto\x12\vflotilla.v1\x1a\x18flotilla/v1/common.proto\x1a\x18flotilla/v1/errors.proto\x1a\x1aflotilla/v1/metadata.proto\"\xbd\x03\n" +
 	"\x12CreateTopicRequest\x12+\n" +
 	"\x05topic\x18\x01 \x01(\v2\x15.flotilla.v1.TopicRefR\x05topic\x12,\n" +
 	"\x0fpartition_count\x18\x02 \x01(\x05H\x00R\x0epartitionCount\x88\x01\x01\x122\n" +
@@ -3653,27 +3653,37 @@ const file_flotilla_v1_admin_proto_rawDesc = "" +
 	"\x12CONFIG_TYPE_STRING\x10\x01\x12\x17\n" +
 	"\x13CONFIG_TYPE_INTEGER\x10\x02\x12\x17\n" +
 	"\x13CONFIG_TYPE_BOOLEAN\x10\x03\x12\x16\n" +
-	"\x12CONFIG_TYPE_CHOICE\x10\x042\xd1\v\n" +
-	"\fAdminService\x12P\n" +
-	"\vCreateTopic\x12\x1f.flotilla.v1.CreateTopicRequest\x1a .flotilla.v1.CreateTopicResponse\x12G\n" +
-	"\bGetTopic\x12\x1c.flotilla.v1.GetTopicRequest\x1a\x1d.flotilla.v1.GetTopicResponse\x12M\n" +
+	"\x12CONFIG_TYPE_CHOICE\x10\x042\xd2\r\n" +
+	"\fAdminService\x12d\n" +
+	"\vCreateTopic\x12\x1f.flotilla.v1.CreateTopicRequest\x1a .flotilla.v1.CreateTopicResponse\"\x12\x92\xb5\x18\x0e\b\x03\x12\n" +
+	"request_id\x12O\n" +
+	"\bGetTopic\x12\x1c.flotilla.v1.GetTopicRequest\x1a\x1d.flotilla.v1.GetTopicResponse\"\x06\x92\xb5\x18\x02\b\x01\x12U\n" +
 	"\n" +
-	"ListTopics\x12\x1e.flotilla.v1.ListTopicsRequest\x1a\x1f.flotilla.v1.ListTopicsResponse\x12P\n" +
-	"\vDeleteTopic\x12\x1f.flotilla.v1.DeleteTopicRequest\x1a .flotilla.v1.DeleteTopicResponse\x12V\n" +
-	"\rUndeleteTopic\x12!.flotilla.v1.UndeleteTopicRequest\x1a\".flotilla.v1.UndeleteTopicResponse\x12k\n" +
-	"\x14SetReplicationFactor\x12(.flotilla.v1.SetReplicationFactorRequest\x1a).flotilla.v1.SetReplicationFactorResponse\x12V\n" +
-	"\rAddPartitions\x12!.flotilla.v1.AddPartitionsRequest\x1a\".flotilla.v1.AddPartitionsResponse\x12S\n" +
-	"\fSetTopicMode\x12 .flotilla.v1.SetTopicModeRequest\x1a!.flotilla.v1.SetTopicModeResponse\x12Y\n" +
-	"\x0eListPartitions\x12\".flotilla.v1.ListPartitionsRequest\x1a#.flotilla.v1.ListPartitionsResponse\x12V\n" +
-	"\rTrimPartition\x12!.flotilla.v1.TrimPartitionRequest\x1a\".flotilla.v1.TrimPartitionResponse\x12V\n" +
-	"\rMovePartition\x12!.flotilla.v1.MovePartitionRequest\x1a\".flotilla.v1.MovePartitionResponse\x12Y\n" +
-	"\x0eRebuildReplica\x12\".flotilla.v1.RebuildReplicaRequest\x1a#.flotilla.v1.RebuildReplicaResponse\x12q\n" +
-	"\x16UnsafeRecoverPartition\x12*.flotilla.v1.UnsafeRecoverPartitionRequest\x1a+.flotilla.v1.UnsafeRecoverPartitionResponse\x12M\n" +
+	"ListTopics\x12\x1e.flotilla.v1.ListTopicsRequest\x1a\x1f.flotilla.v1.ListTopicsResponse\"\x06\x92\xb5\x18\x02\b\x01\x12d\n" +
+	"\vDeleteTopic\x12\x1f.flotilla.v1.DeleteTopicRequest\x1a .flotilla.v1.DeleteTopicResponse\"\x12\x92\xb5\x18\x0e\b\x03\x12\n" +
+	"request_id\x12j\n" +
+	"\rUndeleteTopic\x12!.flotilla.v1.UndeleteTopicRequest\x1a\".flotilla.v1.UndeleteTopicResponse\"\x12\x92\xb5\x18\x0e\b\x03\x12\n" +
+	"request_id\x12s\n" +
+	"\x14SetReplicationFactor\x12(.flotilla.v1.SetReplicationFactorRequest\x1a).flotilla.v1.SetReplicationFactorResponse\"\x06\x92\xb5\x18\x02\b\x02\x12j\n" +
+	"\rAddPartitions\x12!.flotilla.v1.AddPartitionsRequest\x1a\".flotilla.v1.AddPartitionsResponse\"\x12\x92\xb5\x18\x0e\b\x03\x12\n" +
+	"request_id\x12g\n" +
+	"\fSetTopicMode\x12 .flotilla.v1.SetTopicModeRequest\x1a!.flotilla.v1.SetTopicModeResponse\"\x12\x92\xb5\x18\x0e\b\x03\x12\n" +
+	"request_id\x12a\n" +
+	"\x0eListPartitions\x12\".flotilla.v1.ListPartitionsRequest\x1a#.flotilla.v1.ListPartitionsResponse\"\x06\x92\xb5\x18\x02\b\x01\x12^\n" +
+	"\rTrimPartition\x12!.flotilla.v1.TrimPartitionRequest\x1a\".flotilla.v1.TrimPartitionResponse\"\x06\x92\xb5\x18\x02\b\x02\x12j\n" +
+	"\rMovePartition\x12!.flotilla.v1.MovePartitionRequest\x1a\".flotilla.v1.MovePartitionResponse\"\x12\x92\xb5\x18\x0e\b\x03\x12\n" +
+	"request_id\x12m\n" +
+	"\x0eRebuildReplica\x12\".flotilla.v1.RebuildReplicaRequest\x1a#.flotilla.v1.RebuildReplicaResponse\"\x12\x92\xb5\x18\x0e\b\x03\x12\n" +
+	"request_id\x12\x85\x01\n" +
+	"\x16UnsafeRecoverPartition\x12*.flotilla.v1.UnsafeRecoverPartitionRequest\x1a+.flotilla.v1.UnsafeRecoverPartitionResponse\"\x12\x92\xb5\x18\x0e\b\x03\x12\n" +
+	"request_id\x12a\n" +
 	"\n" +
-	"CancelMove\x12\x1e.flotilla.v1.CancelMoveRequest\x1a\x1f.flotilla.v1.CancelMoveResponse\x12J\n" +
-	"\tListMoves\x12\x1d.flotilla.v1.ListMovesRequest\x1a\x1e.flotilla.v1.ListMovesResponse\x12J\n" +
-	"\tGetConfig\x12\x1d.flotilla.v1.GetConfigRequest\x1a\x1e.flotilla.v1.GetConfigResponse\x12S\n" +
-	"\fUpdateConfig\x12 .flotilla.v1.UpdateConfigRequest\x1a!.flotilla.v1.UpdateConfigResponseB3\n" +
+	"CancelMove\x12\x1e.flotilla.v1.CancelMoveRequest\x1a\x1f.flotilla.v1.CancelMoveResponse\"\x12\x92\xb5\x18\x0e\b\x03\x12\n" +
+	"request_id\x12R\n" +
+	"\tListMoves\x12\x1d.flotilla.v1.ListMovesRequest\x1a\x1e.flotilla.v1.ListMovesResponse\"\x06\x92\xb5\x18\x02\b\x01\x12R\n" +
+	"\tGetConfig\x12\x1d.flotilla.v1.GetConfigRequest\x1a\x1e.flotilla.v1.GetConfigResponse\"\x06\x92\xb5\x18\x02\b\x01\x12g\n" +
+	"\fUpdateConfig\x12 .flotilla.v1.UpdateConfigRequest\x1a!.flotilla.v1.UpdateConfigResponse\"\x12\x92\xb5\x18\x0e\b\x03\x12\n" +
+	"request_idB3\n" +
 	"\vflotilla.v1B\n" +
 	"AdminProtoP\x01Z\x16flotilla/v1;flotillav1b\x06proto3"
 
@@ -3845,6 +3855,7 @@ func file_flotilla_v1_admin_proto_init() {
 		return
 	}
 	file_flotilla_v1_common_proto_init()
+	file_flotilla_v1_errors_proto_init()
 	file_flotilla_v1_metadata_proto_init()
 	file_flotilla_v1_admin_proto_msgTypes[0].OneofWrappers = []any{}
 	file_flotilla_v1_admin_proto_msgTypes[13].OneofWrappers = []any{}

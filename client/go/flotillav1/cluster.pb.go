@@ -3059,7 +3059,7 @@ var File_flotilla_v1_cluster_proto protoreflect.FileDescriptor
 
 const file_flotilla_v1_cluster_proto_rawDesc = "" +
 	"\n" +
-	"\x19flotilla/v1/cluster.proto\x12\vflotilla.v1\x1a\x18flotilla/v1/common.proto\x1a\x1aflotilla/v1/metadata.proto\x1a\x19flotilla/v1/records.proto\"V\n" +
+	"\x19flotilla/v1/cluster.proto\x12\vflotilla.v1\x1a\x18flotilla/v1/common.proto\x1a\x18flotilla/v1/errors.proto\x1a\x1aflotilla/v1/metadata.proto\x1a\x19flotilla/v1/records.proto\"V\n" +
 	"\x12InitClusterRequest\x12\x1b\n" +
 	"\tif_needed\x18\x01 \x01(\bR\bifNeeded\x12#\n" +
 	"\rvalidate_only\x18\x02 \x01(\bR\fvalidateOnly\"\x8e\x01\n" +
@@ -3284,28 +3284,29 @@ const file_flotilla_v1_cluster_proto_rawDesc = "" +
 	"\x19HEALTH_STATUS_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10HEALTH_STATUS_OK\x10\x01\x12\x19\n" +
 	"\x15HEALTH_STATUS_WARNING\x10\x02\x12\x18\n" +
-	"\x14HEALTH_STATUS_FAILED\x10\x032\xe4\f\n" +
-	"\x0eClusterService\x12P\n" +
-	"\vInitCluster\x12\x1f.flotilla.v1.InitClusterRequest\x1a .flotilla.v1.InitClusterResponse\x12V\n" +
-	"\rGetServerInfo\x12!.flotilla.v1.GetServerInfoRequest\x1a\".flotilla.v1.GetServerInfoResponse\x12J\n" +
-	"\tListNodes\x12\x1d.flotilla.v1.ListNodesRequest\x1a\x1e.flotilla.v1.ListNodesResponse\x12D\n" +
-	"\aGetNode\x12\x1b.flotilla.v1.GetNodeRequest\x1a\x1c.flotilla.v1.GetNodeResponse\x12J\n" +
-	"\tDrainNode\x12\x1d.flotilla.v1.DrainNodeRequest\x1a\x1e.flotilla.v1.DrainNodeResponse\x12P\n" +
-	"\vUndrainNode\x12\x1f.flotilla.v1.UndrainNodeRequest\x1a .flotilla.v1.UndrainNodeResponse\x12\\\n" +
-	"\x0fCheckSafeToStop\x12#.flotilla.v1.CheckSafeToStopRequest\x1a$.flotilla.v1.CheckSafeToStopResponse\x12_\n" +
-	"\x10DecommissionNode\x12$.flotilla.v1.DecommissionNodeRequest\x1a%.flotilla.v1.DecommissionNodeResponse\x12_\n" +
-	"\x10RecommissionNode\x12$.flotilla.v1.RecommissionNodeRequest\x1a%.flotilla.v1.RecommissionNodeResponse\x12M\n" +
+	"\x14HEALTH_STATUS_FAILED\x10\x032\xae\x0e\n" +
+	"\x0eClusterService\x12X\n" +
+	"\vInitCluster\x12\x1f.flotilla.v1.InitClusterRequest\x1a .flotilla.v1.InitClusterResponse\"\x06\x92\xb5\x18\x02\b\x02\x12^\n" +
+	"\rGetServerInfo\x12!.flotilla.v1.GetServerInfoRequest\x1a\".flotilla.v1.GetServerInfoResponse\"\x06\x92\xb5\x18\x02\b\x01\x12R\n" +
+	"\tListNodes\x12\x1d.flotilla.v1.ListNodesRequest\x1a\x1e.flotilla.v1.ListNodesResponse\"\x06\x92\xb5\x18\x02\b\x01\x12L\n" +
+	"\aGetNode\x12\x1b.flotilla.v1.GetNodeRequest\x1a\x1c.flotilla.v1.GetNodeResponse\"\x06\x92\xb5\x18\x02\b\x01\x12R\n" +
+	"\tDrainNode\x12\x1d.flotilla.v1.DrainNodeRequest\x1a\x1e.flotilla.v1.DrainNodeResponse\"\x06\x92\xb5\x18\x02\b\x02\x12X\n" +
+	"\vUndrainNode\x12\x1f.flotilla.v1.UndrainNodeRequest\x1a .flotilla.v1.UndrainNodeResponse\"\x06\x92\xb5\x18\x02\b\x02\x12d\n" +
+	"\x0fCheckSafeToStop\x12#.flotilla.v1.CheckSafeToStopRequest\x1a$.flotilla.v1.CheckSafeToStopResponse\"\x06\x92\xb5\x18\x02\b\x01\x12g\n" +
+	"\x10DecommissionNode\x12$.flotilla.v1.DecommissionNodeRequest\x1a%.flotilla.v1.DecommissionNodeResponse\"\x06\x92\xb5\x18\x02\b\x02\x12g\n" +
+	"\x10RecommissionNode\x12$.flotilla.v1.RecommissionNodeRequest\x1a%.flotilla.v1.RecommissionNodeResponse\"\x06\x92\xb5\x18\x02\b\x02\x12d\n" +
 	"\n" +
-	"RemoveNode\x12\x1e.flotilla.v1.RemoveNodeRequest\x1a\x1f.flotilla.v1.RemoveNodeResponse\x12S\n" +
-	"\fStartBalance\x12 .flotilla.v1.StartBalanceRequest\x1a!.flotilla.v1.StartBalanceResponse\x12M\n" +
+	"RemoveNode\x12\x1e.flotilla.v1.RemoveNodeRequest\x1a\x1f.flotilla.v1.RemoveNodeResponse\"\x15\x92\xb5\x18\x11\b\x03\x12\rvalidate_only\x12j\n" +
+	"\fStartBalance\x12 .flotilla.v1.StartBalanceRequest\x1a!.flotilla.v1.StartBalanceResponse\"\x15\x92\xb5\x18\x11\b\x03\x12\rvalidate_only\x12U\n" +
 	"\n" +
-	"GetBalance\x12\x1e.flotilla.v1.GetBalanceRequest\x1a\x1f.flotilla.v1.GetBalanceResponse\x12V\n" +
-	"\rCancelBalance\x12!.flotilla.v1.CancelBalanceRequest\x1a\".flotilla.v1.CancelBalanceResponse\x12b\n" +
-	"\x11RaiseFeatureLevel\x12%.flotilla.v1.RaiseFeatureLevelRequest\x1a&.flotilla.v1.RaiseFeatureLevelResponse\x12J\n" +
-	"\tGetHealth\x12\x1d.flotilla.v1.GetHealthRequest\x1a\x1e.flotilla.v1.GetHealthResponse\x12J\n" +
-	"\tGetQuorum\x12\x1d.flotilla.v1.GetQuorumRequest\x1a\x1e.flotilla.v1.GetQuorumResponse\x12e\n" +
-	"\x12TransferLeadership\x12&.flotilla.v1.TransferLeadershipRequest\x1a'.flotilla.v1.TransferLeadershipResponse\x12P\n" +
-	"\vGetMetadata\x12\x1f.flotilla.v1.GetMetadataRequest\x1a .flotilla.v1.GetMetadataResponse\x12X\n" +
+	"GetBalance\x12\x1e.flotilla.v1.GetBalanceRequest\x1a\x1f.flotilla.v1.GetBalanceResponse\"\x06\x92\xb5\x18\x02\b\x01\x12^\n" +
+	"\rCancelBalance\x12!.flotilla.v1.CancelBalanceRequest\x1a\".flotilla.v1.CancelBalanceResponse\"\x06\x92\xb5\x18\x02\b\x02\x12j\n" +
+	"\x11RaiseFeatureLevel\x12%.flotilla.v1.RaiseFeatureLevelRequest\x1a&.flotilla.v1.RaiseFeatureLevelResponse\"\x06\x92\xb5\x18\x02\b\x02\x12R\n" +
+	"\tGetHealth\x12\x1d.flotilla.v1.GetHealthRequest\x1a\x1e.flotilla.v1.GetHealthResponse\"\x06\x92\xb5\x18\x02\b\x01\x12R\n" +
+	"\tGetQuorum\x12\x1d.flotilla.v1.GetQuorumRequest\x1a\x1e.flotilla.v1.GetQuorumResponse\"\x06\x92\xb5\x18\x02\b\x01\x12\x88\x01\n" +
+	"\x12TransferLeadership\x12&.flotilla.v1.TransferLeadershipRequest\x1a'.flotilla.v1.TransferLeadershipResponse\"!\x92\xb5\x18\x1d\b\x03\x12\n" +
+	"to_node_id\x12\rvalidate_only\x12X\n" +
+	"\vGetMetadata\x12\x1f.flotilla.v1.GetMetadataRequest\x1a .flotilla.v1.GetMetadataResponse\"\x06\x92\xb5\x18\x02\b\x01\x12X\n" +
 	"\rWatchMetadata\x12!.flotilla.v1.WatchMetadataRequest\x1a\".flotilla.v1.WatchMetadataResponse0\x01B5\n" +
 	"\vflotilla.v1B\fClusterProtoP\x01Z\x16flotilla/v1;flotillav1b\x06proto3"
 
@@ -3465,6 +3466,7 @@ func file_flotilla_v1_cluster_proto_init() {
 		return
 	}
 	file_flotilla_v1_common_proto_init()
+	file_flotilla_v1_errors_proto_init()
 	file_flotilla_v1_metadata_proto_init()
 	file_flotilla_v1_records_proto_init()
 	type x struct{}

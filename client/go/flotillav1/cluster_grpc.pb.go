@@ -100,12 +100,14 @@ type ClusterServiceClient interface {
 	// Removes a dead node at once. If it still has replicas they are built anew on other nodes first, as by
 	// DecommissionNode.
 	//
-	// Errors: NODE_NOT_FOUND, NODE_ALIVE, and those of DecommissionNode. Retry: safe; then NODE_NOT_FOUND.
+	// Errors: NODE_NOT_FOUND, NODE_ALIVE, and those of DecommissionNode. Retry: check with GetNode first; a second call
+	// fails with NODE_NOT_FOUND.
 	RemoveNode(ctx context.Context, in *RemoveNodeRequest, opts ...grpc.CallOption) (*RemoveNodeResponse, error)
 	// Spreads replicas over racks and nodes, by number and bytes, and leaderships over nodes, until they are even. The
 	// answer comes when it is decided; with validate_only it is the plan.
 	//
-	// Errors: BALANCE_UNDER_WAY, NO_LEADER. Retry: safe; then BALANCE_UNDER_WAY.
+	// Errors: BALANCE_UNDER_WAY, NO_LEADER. Retry: check with GetBalance first; a second call fails with
+	// BALANCE_UNDER_WAY.
 	StartBalance(ctx context.Context, in *StartBalanceRequest, opts ...grpc.CallOption) (*StartBalanceResponse, error)
 	// Says how balancing goes.
 	//
@@ -136,8 +138,8 @@ type ClusterServiceClient interface {
 	// leads. Nothing that was acknowledged is lost; writes pause for some milliseconds.
 	//
 	// Errors: NODE_NOT_FOUND, INVALID_ARGUMENT (no voter there), NOT_CAUGHT_UP, CONFIGURATION_PENDING,
-	// NO_LEADER, TOPIC_NOT_FOUND, PARTITION_NOT_FOUND, OUTCOME_UNKNOWN. Retry: safe; with a target it may find
-	// it done.
+	// NO_LEADER, TOPIC_NOT_FOUND, PARTITION_NOT_FOUND, OUTCOME_UNKNOWN. Retry: safe with `to_node_id`; without it
+	// the leadership may move twice.
 	TransferLeadership(ctx context.Context, in *TransferLeadershipRequest, opts ...grpc.CallOption) (*TransferLeadershipResponse, error)
 	// What a client needs to find its way: nodes, topics, leaders. Served by any node from its own copy, which
 	// is usually some milliseconds old.
@@ -419,12 +421,14 @@ type ClusterServiceServer interface {
 	// Removes a dead node at once. If it still has replicas they are built anew on other nodes first, as by
 	// DecommissionNode.
 	//
-	// Errors: NODE_NOT_FOUND, NODE_ALIVE, and those of DecommissionNode. Retry: safe; then NODE_NOT_FOUND.
+	// Errors: NODE_NOT_FOUND, NODE_ALIVE, and those of DecommissionNode. Retry: check with GetNode first; a second call
+	// fails with NODE_NOT_FOUND.
 	RemoveNode(context.Context, *RemoveNodeRequest) (*RemoveNodeResponse, error)
 	// Spreads replicas over racks and nodes, by number and bytes, and leaderships over nodes, until they are even. The
 	// answer comes when it is decided; with validate_only it is the plan.
 	//
-	// Errors: BALANCE_UNDER_WAY, NO_LEADER. Retry: safe; then BALANCE_UNDER_WAY.
+	// Errors: BALANCE_UNDER_WAY, NO_LEADER. Retry: check with GetBalance first; a second call fails with
+	// BALANCE_UNDER_WAY.
 	StartBalance(context.Context, *StartBalanceRequest) (*StartBalanceResponse, error)
 	// Says how balancing goes.
 	//
@@ -455,8 +459,8 @@ type ClusterServiceServer interface {
 	// leads. Nothing that was acknowledged is lost; writes pause for some milliseconds.
 	//
 	// Errors: NODE_NOT_FOUND, INVALID_ARGUMENT (no voter there), NOT_CAUGHT_UP, CONFIGURATION_PENDING,
-	// NO_LEADER, TOPIC_NOT_FOUND, PARTITION_NOT_FOUND, OUTCOME_UNKNOWN. Retry: safe; with a target it may find
-	// it done.
+	// NO_LEADER, TOPIC_NOT_FOUND, PARTITION_NOT_FOUND, OUTCOME_UNKNOWN. Retry: safe with `to_node_id`; without it
+	// the leadership may move twice.
 	TransferLeadership(context.Context, *TransferLeadershipRequest) (*TransferLeadershipResponse, error)
 	// What a client needs to find its way: nodes, topics, leaders. Served by any node from its own copy, which
 	// is usually some milliseconds old.

@@ -1918,14 +1918,14 @@ const file_flotilla_v1_consume_proto_rawDesc = "" +
 	"_partition\"k\n" +
 	"\fScanResponse\x123\n" +
 	"\arecords\x18\x01 \x03(\v2\x19.flotilla.v1.StoredRecordR\arecords\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken2\xc2\x03\n" +
-	"\x0eConsumeService\x12>\n" +
-	"\x05Fetch\x12\x19.flotilla.v1.FetchRequest\x1a\x1a.flotilla.v1.FetchResponse\x12L\n" +
-	"\tSubscribe\x12\x1d.flotilla.v1.SubscribeRequest\x1a\x1e.flotilla.v1.SubscribeResponse0\x01\x12P\n" +
-	"\vGrantCredit\x12\x1f.flotilla.v1.GrantCreditRequest\x1a .flotilla.v1.GrantCreditResponse\x12P\n" +
-	"\vListOffsets\x12\x1f.flotilla.v1.ListOffsetsRequest\x1a .flotilla.v1.ListOffsetsResponse\x12A\n" +
-	"\x06Lookup\x12\x1a.flotilla.v1.LookupRequest\x1a\x1b.flotilla.v1.LookupResponse\x12;\n" +
-	"\x04Scan\x12\x18.flotilla.v1.ScanRequest\x1a\x19.flotilla.v1.ScanResponseB5\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken2\xea\x03\n" +
+	"\x0eConsumeService\x12F\n" +
+	"\x05Fetch\x12\x19.flotilla.v1.FetchRequest\x1a\x1a.flotilla.v1.FetchResponse\"\x06\x92\xb5\x18\x02\b\x01\x12L\n" +
+	"\tSubscribe\x12\x1d.flotilla.v1.SubscribeRequest\x1a\x1e.flotilla.v1.SubscribeResponse0\x01\x12X\n" +
+	"\vGrantCredit\x12\x1f.flotilla.v1.GrantCreditRequest\x1a .flotilla.v1.GrantCreditResponse\"\x06\x92\xb5\x18\x02\b\x02\x12X\n" +
+	"\vListOffsets\x12\x1f.flotilla.v1.ListOffsetsRequest\x1a .flotilla.v1.ListOffsetsResponse\"\x06\x92\xb5\x18\x02\b\x01\x12I\n" +
+	"\x06Lookup\x12\x1a.flotilla.v1.LookupRequest\x1a\x1b.flotilla.v1.LookupResponse\"\x06\x92\xb5\x18\x02\b\x01\x12C\n" +
+	"\x04Scan\x12\x18.flotilla.v1.ScanRequest\x1a\x19.flotilla.v1.ScanResponse\"\x06\x92\xb5\x18\x02\b\x01B5\n" +
 	"\vflotilla.v1B\fConsumeProtoP\x01Z\x16flotilla/v1;flotillav1b\x06proto3"
 
 var (

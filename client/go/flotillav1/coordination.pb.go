@@ -2953,7 +2953,7 @@ var File_flotilla_v1_coordination_proto protoreflect.FileDescriptor
 
 const file_flotilla_v1_coordination_proto_rawDesc = "" +
 	"\n" +
-	"\x1eflotilla/v1/coordination.proto\x12\vflotilla.v1\x1a\x18flotilla/v1/common.proto\x1a\x19flotilla/v1/produce.proto\"U\n" +
+	"\x1eflotilla/v1/coordination.proto\x12\vflotilla.v1\x1a\x18flotilla/v1/common.proto\x1a\x18flotilla/v1/errors.proto\x1a\x19flotilla/v1/produce.proto\"U\n" +
 	"\x12OpenSessionRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x15\n" +
 	"\x06ttl_ms\x18\x02 \x01(\x05R\x05ttlMs\x12\x14\n" +
@@ -3151,28 +3151,31 @@ const file_flotilla_v1_coordination_proto_rawDesc = "" +
 	"\x15LOCK_MODE_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13LOCK_MODE_EXCLUSIVE\x10\x01\x12\x14\n" +
 	"\x10LOCK_MODE_SHARED\x10\x02\x12\x17\n" +
-	"\x13LOCK_MODE_SEMAPHORE\x10\x032\xe0\v\n" +
-	"\x13CoordinationService\x12P\n" +
-	"\vOpenSession\x12\x1f.flotilla.v1.OpenSessionRequest\x1a .flotilla.v1.OpenSessionResponse\x12J\n" +
-	"\tKeepAlive\x12\x1d.flotilla.v1.KeepAliveRequest\x1a\x1e.flotilla.v1.KeepAliveResponse\x12`\n" +
-	"\x0fKeepAliveStream\x12#.flotilla.v1.KeepAliveStreamRequest\x1a$.flotilla.v1.KeepAliveStreamResponse(\x010\x01\x12S\n" +
-	"\fCloseSession\x12 .flotilla.v1.CloseSessionRequest\x1a!.flotilla.v1.CloseSessionResponse\x12;\n" +
-	"\x04Lock\x12\x18.flotilla.v1.LockRequest\x1a\x19.flotilla.v1.LockResponse\x12A\n" +
-	"\x06Unlock\x12\x1a.flotilla.v1.UnlockRequest\x1a\x1b.flotilla.v1.UnlockResponse\x12P\n" +
-	"\vForceUnlock\x12\x1f.flotilla.v1.ForceUnlockRequest\x1a .flotilla.v1.ForceUnlockResponse\x12S\n" +
-	"\fDescribeLock\x12 .flotilla.v1.DescribeLockRequest\x1a!.flotilla.v1.DescribeLockResponse\x12J\n" +
-	"\tListLocks\x12\x1d.flotilla.v1.ListLocksRequest\x1a\x1e.flotilla.v1.ListLocksResponse\x12G\n" +
-	"\bCampaign\x12\x1c.flotilla.v1.CampaignRequest\x1a\x1d.flotilla.v1.CampaignResponse\x12A\n" +
-	"\x06Resign\x12\x1a.flotilla.v1.ResignRequest\x1a\x1b.flotilla.v1.ResignResponse\x12X\n" +
-	"\rObserveLeader\x12!.flotilla.v1.ObserveLeaderRequest\x1a\".flotilla.v1.ObserveLeaderResponse0\x01\x12M\n" +
+	"\x13LOCK_MODE_SEMAPHORE\x10\x032\xa1\r\n" +
+	"\x13CoordinationService\x12X\n" +
+	"\vOpenSession\x12\x1f.flotilla.v1.OpenSessionRequest\x1a .flotilla.v1.OpenSessionResponse\"\x06\x92\xb5\x18\x02\b\x02\x12R\n" +
+	"\tKeepAlive\x12\x1d.flotilla.v1.KeepAliveRequest\x1a\x1e.flotilla.v1.KeepAliveResponse\"\x06\x92\xb5\x18\x02\b\x02\x12`\n" +
+	"\x0fKeepAliveStream\x12#.flotilla.v1.KeepAliveStreamRequest\x1a$.flotilla.v1.KeepAliveStreamResponse(\x010\x01\x12[\n" +
+	"\fCloseSession\x12 .flotilla.v1.CloseSessionRequest\x1a!.flotilla.v1.CloseSessionResponse\"\x06\x92\xb5\x18\x02\b\x02\x12C\n" +
+	"\x04Lock\x12\x18.flotilla.v1.LockRequest\x1a\x19.flotilla.v1.LockResponse\"\x06\x92\xb5\x18\x02\b\x02\x12P\n" +
+	"\x06Unlock\x12\x1a.flotilla.v1.UnlockRequest\x1a\x1b.flotilla.v1.UnlockResponse\"\r\x92\xb5\x18\t\b\x03\x12\x05token\x12_\n" +
+	"\vForceUnlock\x12\x1f.flotilla.v1.ForceUnlockRequest\x1a .flotilla.v1.ForceUnlockResponse\"\r\x92\xb5\x18\t\b\x03\x12\x05token\x12[\n" +
+	"\fDescribeLock\x12 .flotilla.v1.DescribeLockRequest\x1a!.flotilla.v1.DescribeLockResponse\"\x06\x92\xb5\x18\x02\b\x01\x12R\n" +
+	"\tListLocks\x12\x1d.flotilla.v1.ListLocksRequest\x1a\x1e.flotilla.v1.ListLocksResponse\"\x06\x92\xb5\x18\x02\b\x01\x12O\n" +
+	"\bCampaign\x12\x1c.flotilla.v1.CampaignRequest\x1a\x1d.flotilla.v1.CampaignResponse\"\x06\x92\xb5\x18\x02\b\x02\x12P\n" +
+	"\x06Resign\x12\x1a.flotilla.v1.ResignRequest\x1a\x1b.flotilla.v1.ResignResponse\"\r\x92\xb5\x18\t\b\x03\x12\x05token\x12X\n" +
+	"\rObserveLeader\x12!.flotilla.v1.ObserveLeaderRequest\x1a\".flotilla.v1.ObserveLeaderResponse0\x01\x12U\n" +
 	"\n" +
-	"RaiseFence\x12\x1e.flotilla.v1.RaiseFenceRequest\x1a\x1f.flotilla.v1.RaiseFenceResponse\x128\n" +
-	"\x03Put\x12\x17.flotilla.v1.PutRequest\x1a\x18.flotilla.v1.PutResponse\x128\n" +
-	"\x03Get\x12\x17.flotilla.v1.GetRequest\x1a\x18.flotilla.v1.GetResponse\x12A\n" +
-	"\x06Delete\x12\x1a.flotilla.v1.DeleteRequest\x1a\x1b.flotilla.v1.DeleteResponse\x12>\n" +
-	"\x05Range\x12\x19.flotilla.v1.RangeRequest\x1a\x1a.flotilla.v1.RangeResponse\x12J\n" +
-	"\tListRoots\x12\x1d.flotilla.v1.ListRootsRequest\x1a\x1e.flotilla.v1.ListRootsResponse\x12G\n" +
-	"\bTransact\x12\x1c.flotilla.v1.TransactRequest\x1a\x1d.flotilla.v1.TransactResponse\x12@\n" +
+	"RaiseFence\x12\x1e.flotilla.v1.RaiseFenceRequest\x1a\x1f.flotilla.v1.RaiseFenceResponse\"\x06\x92\xb5\x18\x02\b\x02\x12L\n" +
+	"\x03Put\x12\x17.flotilla.v1.PutRequest\x1a\x18.flotilla.v1.PutResponse\"\x12\x92\xb5\x18\x0e\b\x03\x12\n" +
+	"request_id\x12@\n" +
+	"\x03Get\x12\x17.flotilla.v1.GetRequest\x1a\x18.flotilla.v1.GetResponse\"\x06\x92\xb5\x18\x02\b\x01\x12U\n" +
+	"\x06Delete\x12\x1a.flotilla.v1.DeleteRequest\x1a\x1b.flotilla.v1.DeleteResponse\"\x12\x92\xb5\x18\x0e\b\x03\x12\n" +
+	"request_id\x12F\n" +
+	"\x05Range\x12\x19.flotilla.v1.RangeRequest\x1a\x1a.flotilla.v1.RangeResponse\"\x06\x92\xb5\x18\x02\b\x01\x12R\n" +
+	"\tListRoots\x12\x1d.flotilla.v1.ListRootsRequest\x1a\x1e.flotilla.v1.ListRootsResponse\"\x06\x92\xb5\x18\x02\b\x01\x12[\n" +
+	"\bTransact\x12\x1c.flotilla.v1.TransactRequest\x1a\x1d.flotilla.v1.TransactResponse\"\x12\x92\xb5\x18\x0e\b\x03\x12\n" +
+	"request_id\x12@\n" +
 	"\x05Watch\x12\x19.flotilla.v1.WatchRequest\x1a\x1a.flotilla.v1.WatchResponse0\x01B:\n" +
 	"\vflotilla.v1B\x11CoordinationProtoP\x01Z\x16flotilla/v1;flotillav1b\x06proto3"
 
@@ -3314,6 +3317,7 @@ func file_flotilla_v1_coordination_proto_init() {
 		return
 	}
 	file_flotilla_v1_common_proto_init()
+	file_flotilla_v1_errors_proto_init()
 	file_flotilla_v1_produce_proto_init()
 	file_flotilla_v1_coordination_proto_msgTypes[29].OneofWrappers = []any{}
 	file_flotilla_v1_coordination_proto_msgTypes[33].OneofWrappers = []any{}

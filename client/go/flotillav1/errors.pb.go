@@ -47,8 +47,7 @@ const (
 	Retry_RETRY_UNSPECIFIED Retry = 0
 	// Nothing was applied. Send it again after `retry_after_ms`, to any node unless the reason says where.
 	Retry_RETRY_SAFE Retry = 1
-	// It may have been applied. Send it again only if a second time does no harm: with a producer id and
-	// sequence, with the same request_id, or because it only reads.
+	// It may have been applied. Send it again only if the call is idempotent: see MethodTraits.
 	Retry_RETRY_IF_IDEMPOTENT Retry = 2
 	// Nothing was applied, and the same request fails again until something is changed.
 	Retry_RETRY_NEVER Retry = 3
@@ -95,6 +94,67 @@ func (x Retry) Number() protoreflect.EnumNumber {
 // Deprecated: Use Retry.Descriptor instead.
 func (Retry) EnumDescriptor() ([]byte, []int) {
 	return file_flotilla_v1_errors_proto_rawDescGZIP(), []int{0}
+}
+
+// Whether a unary call may be retried after an error with RETRY_IF_IDEMPOTENT.
+type Idempotency int32
+
+const (
+	// Not declared: as IDEMPOTENCY_NEVER.
+	Idempotency_IDEMPOTENCY_UNSPECIFIED Idempotency = 0
+	// The call changes nothing.
+	Idempotency_IDEMPOTENCY_READ_ONLY Idempotency = 1
+	// A second, identical call does no harm.
+	Idempotency_IDEMPOTENCY_ALWAYS Idempotency = 2
+	// A second, identical call does no harm if one of MethodTraits.fields is set.
+	Idempotency_IDEMPOTENCY_IF_SET Idempotency = 3
+	// A second call has a second effect.
+	Idempotency_IDEMPOTENCY_NEVER Idempotency = 4
+)
+
+// Enum value maps for Idempotency.
+var (
+	Idempotency_name = map[int32]string{
+		0: "IDEMPOTENCY_UNSPECIFIED",
+		1: "IDEMPOTENCY_READ_ONLY",
+		2: "IDEMPOTENCY_ALWAYS",
+		3: "IDEMPOTENCY_IF_SET",
+		4: "IDEMPOTENCY_NEVER",
+	}
+	Idempotency_value = map[string]int32{
+		"IDEMPOTENCY_UNSPECIFIED": 0,
+		"IDEMPOTENCY_READ_ONLY":   1,
+		"IDEMPOTENCY_ALWAYS":      2,
+		"IDEMPOTENCY_IF_SET":      3,
+		"IDEMPOTENCY_NEVER":       4,
+	}
+)
+
+func (x Idempotency) Enum() *Idempotency {
+	p := new(Idempotency)
+	*p = x
+	return p
+}
+
+func (x Idempotency) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Idempotency) Descriptor() protoreflect.EnumDescriptor {
+	return file_flotilla_v1_errors_proto_enumTypes[1].Descriptor()
+}
+
+func (Idempotency) Type() protoreflect.EnumType {
+	return &file_flotilla_v1_errors_proto_enumTypes[1]
+}
+
+func (x Idempotency) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Idempotency.Descriptor instead.
+func (Idempotency) EnumDescriptor() ([]byte, []int) {
+	return file_flotilla_v1_errors_proto_rawDescGZIP(), []int{1}
 }
 
 // Every reason there is. Each comment begins with its gRPC code and ends with the keys of `metadata`, if it
@@ -570,11 +630,11 @@ func (x ErrorReason) String() string {
 }
 
 func (ErrorReason) Descriptor() protoreflect.EnumDescriptor {
-	return file_flotilla_v1_errors_proto_enumTypes[1].Descriptor()
+	return file_flotilla_v1_errors_proto_enumTypes[2].Descriptor()
 }
 
 func (ErrorReason) Type() protoreflect.EnumType {
-	return &file_flotilla_v1_errors_proto_enumTypes[1]
+	return &file_flotilla_v1_errors_proto_enumTypes[2]
 }
 
 func (x ErrorReason) Number() protoreflect.EnumNumber {
@@ -583,7 +643,7 @@ func (x ErrorReason) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ErrorReason.Descriptor instead.
 func (ErrorReason) EnumDescriptor() ([]byte, []int) {
-	return file_flotilla_v1_errors_proto_rawDescGZIP(), []int{1}
+	return file_flotilla_v1_errors_proto_rawDescGZIP(), []int{2}
 }
 
 // Why one item of a call failed. Absent where it stands for "no error".
@@ -732,6 +792,63 @@ func (x *ErrorTraits) GetRetry() Retry {
 	return Retry_RETRY_UNSPECIFIED
 }
 
+// The properties of a unary method. Nodes, gateways and the client packages read them from its descriptor.
+type MethodTraits struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Whether a call may be retried when its outcome is unknown.
+	Idempotency Idempotency `protobuf:"varint,1,opt,name=idempotency,proto3,enum=flotilla.v1.Idempotency" json:"idempotency,omitempty"`
+	// With IDEMPOTENCY_IF_SET: fields of the request. A field is set if it would be serialized: an `optional` field is
+	// present, and any other differs from its default. A path such as "items.batch.producer_id" names a nested field,
+	// which must be set in every element of a repeated field.
+	Fields        []string `protobuf:"bytes,2,rep,name=fields,proto3" json:"fields,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MethodTraits) Reset() {
+	*x = MethodTraits{}
+	mi := &file_flotilla_v1_errors_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MethodTraits) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MethodTraits) ProtoMessage() {}
+
+func (x *MethodTraits) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_errors_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MethodTraits.ProtoReflect.Descriptor instead.
+func (*MethodTraits) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_errors_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *MethodTraits) GetIdempotency() Idempotency {
+	if x != nil {
+		return x.Idempotency
+	}
+	return Idempotency_IDEMPOTENCY_UNSPECIFIED
+}
+
+func (x *MethodTraits) GetFields() []string {
+	if x != nil {
+		return x.Fields
+	}
+	return nil
+}
+
 var file_flotilla_v1_errors_proto_extTypes = []protoimpl.ExtensionInfo{
 	{
 		ExtendedType:  (*descriptorpb.EnumValueOptions)(nil),
@@ -739,6 +856,14 @@ var file_flotilla_v1_errors_proto_extTypes = []protoimpl.ExtensionInfo{
 		Field:         50001,
 		Name:          "flotilla.v1.error_traits",
 		Tag:           "bytes,50001,opt,name=error_traits",
+		Filename:      "flotilla/v1/errors.proto",
+	},
+	{
+		ExtendedType:  (*descriptorpb.MethodOptions)(nil),
+		ExtensionType: (*MethodTraits)(nil),
+		Field:         50002,
+		Name:          "flotilla.v1.method_traits",
+		Tag:           "bytes,50002,opt,name=method_traits",
 		Filename:      "flotilla/v1/errors.proto",
 	},
 }
@@ -749,6 +874,14 @@ var (
 	//
 	// optional flotilla.v1.ErrorTraits error_traits = 50001;
 	E_ErrorTraits = &file_flotilla_v1_errors_proto_extTypes[0]
+)
+
+// Extension fields to descriptorpb.MethodOptions.
+var (
+	// Every unary method of flotilla.v1 has it.
+	//
+	// optional flotilla.v1.MethodTraits method_traits = 50002;
+	E_MethodTraits = &file_flotilla_v1_errors_proto_extTypes[1]
 )
 
 var File_flotilla_v1_errors_proto protoreflect.FileDescriptor
@@ -768,13 +901,22 @@ const file_flotilla_v1_errors_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"K\n" +
 	"\vErrorTraits\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\x05R\x04code\x12(\n" +
-	"\x05retry\x18\x02 \x01(\x0e2\x12.flotilla.v1.RetryR\x05retry*X\n" +
+	"\x05retry\x18\x02 \x01(\x0e2\x12.flotilla.v1.RetryR\x05retry\"b\n" +
+	"\fMethodTraits\x12:\n" +
+	"\vidempotency\x18\x01 \x01(\x0e2\x18.flotilla.v1.IdempotencyR\vidempotency\x12\x16\n" +
+	"\x06fields\x18\x02 \x03(\tR\x06fields*X\n" +
 	"\x05Retry\x12\x15\n" +
 	"\x11RETRY_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +
 	"RETRY_SAFE\x10\x01\x12\x17\n" +
 	"\x13RETRY_IF_IDEMPOTENT\x10\x02\x12\x0f\n" +
-	"\vRETRY_NEVER\x10\x03*\xf7\"\n" +
+	"\vRETRY_NEVER\x10\x03*\x8c\x01\n" +
+	"\vIdempotency\x12\x1b\n" +
+	"\x17IDEMPOTENCY_UNSPECIFIED\x10\x00\x12\x19\n" +
+	"\x15IDEMPOTENCY_READ_ONLY\x10\x01\x12\x16\n" +
+	"\x12IDEMPOTENCY_ALWAYS\x10\x02\x12\x16\n" +
+	"\x12IDEMPOTENCY_IF_SET\x10\x03\x12\x15\n" +
+	"\x11IDEMPOTENCY_NEVER\x10\x04*\xf7\"\n" +
 	"\vErrorReason\x12&\n" +
 	"\x18ERROR_REASON_UNSPECIFIED\x10\x00\x1a\b\x8a\xb5\x18\x04\b\x02\x10\x02\x12+\n" +
 	"\x1dERROR_REASON_INVALID_ARGUMENT\x10\x01\x1a\b\x8a\xb5\x18\x04\b\x03\x10\x03\x12)\n" +
@@ -882,7 +1024,8 @@ const file_flotilla_v1_errors_proto_rawDesc = "" +
 	"\x1cERROR_REASON_QUEUE_NOT_FOUND\x10\xd2\x01\x1a\b\x8a\xb5\x18\x04\b\x05\x10\x03\x12(\n" +
 	"\x19ERROR_REASON_QUEUE_EXISTS\x10\xd3\x01\x1a\b\x8a\xb5\x18\x04\b\x06\x10\x03\x12(\n" +
 	"\x19ERROR_REASON_QUEUE_ACTIVE\x10\xd4\x01\x1a\b\x8a\xb5\x18\x04\b\t\x10\x03\"\x04\bE\x10O\"\x04\b^\x10b\"\x04\bm\x10w\"\x06\b\xa4\x01\x10\xc7\x01:`\n" +
-	"\ferror_traits\x12!.google.protobuf.EnumValueOptions\x18ц\x03 \x01(\v2\x18.flotilla.v1.ErrorTraitsR\verrorTraitsB4\n" +
+	"\ferror_traits\x12!.google.protobuf.EnumValueOptions\x18ц\x03 \x01(\v2\x18.flotilla.v1.ErrorTraitsR\verrorTraits:`\n" +
+	"\rmethod_traits\x12\x1e.google.protobuf.MethodOptions\x18҆\x03 \x01(\v2\x19.flotilla.v1.MethodTraitsR\fmethodTraitsB4\n" +
 	"\vflotilla.v1B\vErrorsProtoP\x01Z\x16flotilla/v1;flotillav1b\x06proto3"
 
 var (
@@ -897,28 +1040,34 @@ func file_flotilla_v1_errors_proto_rawDescGZIP() []byte {
 	return file_flotilla_v1_errors_proto_rawDescData
 }
 
-var file_flotilla_v1_errors_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_flotilla_v1_errors_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
+var file_flotilla_v1_errors_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
+var file_flotilla_v1_errors_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
 var file_flotilla_v1_errors_proto_goTypes = []any{
 	(Retry)(0),                            // 0: flotilla.v1.Retry
-	(ErrorReason)(0),                      // 1: flotilla.v1.ErrorReason
-	(*Error)(nil),                         // 2: flotilla.v1.Error
-	(*ErrorTraits)(nil),                   // 3: flotilla.v1.ErrorTraits
-	nil,                                   // 4: flotilla.v1.Error.MetadataEntry
-	(*descriptorpb.EnumValueOptions)(nil), // 5: google.protobuf.EnumValueOptions
+	(Idempotency)(0),                      // 1: flotilla.v1.Idempotency
+	(ErrorReason)(0),                      // 2: flotilla.v1.ErrorReason
+	(*Error)(nil),                         // 3: flotilla.v1.Error
+	(*ErrorTraits)(nil),                   // 4: flotilla.v1.ErrorTraits
+	(*MethodTraits)(nil),                  // 5: flotilla.v1.MethodTraits
+	nil,                                   // 6: flotilla.v1.Error.MetadataEntry
+	(*descriptorpb.EnumValueOptions)(nil), // 7: google.protobuf.EnumValueOptions
+	(*descriptorpb.MethodOptions)(nil),    // 8: google.protobuf.MethodOptions
 }
 var file_flotilla_v1_errors_proto_depIdxs = []int32{
-	1, // 0: flotilla.v1.Error.reason:type_name -> flotilla.v1.ErrorReason
+	2, // 0: flotilla.v1.Error.reason:type_name -> flotilla.v1.ErrorReason
 	0, // 1: flotilla.v1.Error.retry:type_name -> flotilla.v1.Retry
-	4, // 2: flotilla.v1.Error.metadata:type_name -> flotilla.v1.Error.MetadataEntry
+	6, // 2: flotilla.v1.Error.metadata:type_name -> flotilla.v1.Error.MetadataEntry
 	0, // 3: flotilla.v1.ErrorTraits.retry:type_name -> flotilla.v1.Retry
-	5, // 4: flotilla.v1.error_traits:extendee -> google.protobuf.EnumValueOptions
-	3, // 5: flotilla.v1.error_traits:type_name -> flotilla.v1.ErrorTraits
-	6, // [6:6] is the sub-list for method output_type
-	6, // [6:6] is the sub-list for method input_type
-	5, // [5:6] is the sub-list for extension type_name
-	4, // [4:5] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	1, // 4: flotilla.v1.MethodTraits.idempotency:type_name -> flotilla.v1.Idempotency
+	7, // 5: flotilla.v1.error_traits:extendee -> google.protobuf.EnumValueOptions
+	8, // 6: flotilla.v1.method_traits:extendee -> google.protobuf.MethodOptions
+	4, // 7: flotilla.v1.error_traits:type_name -> flotilla.v1.ErrorTraits
+	5, // 8: flotilla.v1.method_traits:type_name -> flotilla.v1.MethodTraits
+	9, // [9:9] is the sub-list for method output_type
+	9, // [9:9] is the sub-list for method input_type
+	7, // [7:9] is the sub-list for extension type_name
+	5, // [5:7] is the sub-list for extension extendee
+	0, // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_flotilla_v1_errors_proto_init() }
@@ -931,9 +1080,9 @@ func file_flotilla_v1_errors_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_flotilla_v1_errors_proto_rawDesc), len(file_flotilla_v1_errors_proto_rawDesc)),
-			NumEnums:      2,
-			NumMessages:   3,
-			NumExtensions: 1,
+			NumEnums:      3,
+			NumMessages:   4,
+			NumExtensions: 2,
 			NumServices:   0,
 		},
 		GoTypes:           file_flotilla_v1_errors_proto_goTypes,

@@ -4981,26 +4981,27 @@ const file_flotilla_v1_group_proto_rawDesc = "" +
 	"\x12GROUP_STATE_STABLE\x10\x02\x12#\n" +
 	"\x1fGROUP_STATE_PREPARING_REBALANCE\x10\x03\x12$\n" +
 	" GROUP_STATE_COMPLETING_REBALANCE\x10\x04\x12\x1b\n" +
-	"\x17GROUP_STATE_RECONCILING\x10\x052\xc2\t\n" +
-	"\fGroupService\x12;\n" +
-	"\x04Poll\x12\x18.flotilla.v1.PollRequest\x1a\x19.flotilla.v1.PollResponse\x12H\n" +
-	"\aConsume\x12\x1b.flotilla.v1.ConsumeRequest\x1a\x1c.flotilla.v1.ConsumeResponse(\x010\x01\x12J\n" +
-	"\tJoinGroup\x12\x1d.flotilla.v1.JoinGroupRequest\x1a\x1e.flotilla.v1.JoinGroupResponse\x12b\n" +
-	"\x11ConsumerHeartbeat\x12%.flotilla.v1.ConsumerHeartbeatRequest\x1a&.flotilla.v1.ConsumerHeartbeatResponse\x12P\n" +
-	"\vJoinClassic\x12\x1f.flotilla.v1.JoinClassicRequest\x1a .flotilla.v1.JoinClassicResponse\x12P\n" +
-	"\vSyncClassic\x12\x1f.flotilla.v1.SyncClassicRequest\x1a .flotilla.v1.SyncClassicResponse\x12J\n" +
-	"\tHeartbeat\x12\x1d.flotilla.v1.HeartbeatRequest\x1a\x1e.flotilla.v1.HeartbeatResponse\x12M\n" +
+	"\x17GROUP_STATE_RECONCILING\x10\x052\xb2\n" +
 	"\n" +
-	"LeaveGroup\x12\x1e.flotilla.v1.LeaveGroupRequest\x1a\x1f.flotilla.v1.LeaveGroupResponse\x12V\n" +
-	"\rCommitOffsets\x12!.flotilla.v1.CommitOffsetsRequest\x1a\".flotilla.v1.CommitOffsetsResponse\x12M\n" +
+	"\fGroupService\x12C\n" +
+	"\x04Poll\x12\x18.flotilla.v1.PollRequest\x1a\x19.flotilla.v1.PollResponse\"\x06\x92\xb5\x18\x02\b\x02\x12H\n" +
+	"\aConsume\x12\x1b.flotilla.v1.ConsumeRequest\x1a\x1c.flotilla.v1.ConsumeResponse(\x010\x01\x12R\n" +
+	"\tJoinGroup\x12\x1d.flotilla.v1.JoinGroupRequest\x1a\x1e.flotilla.v1.JoinGroupResponse\"\x06\x92\xb5\x18\x02\b\x02\x12j\n" +
+	"\x11ConsumerHeartbeat\x12%.flotilla.v1.ConsumerHeartbeatRequest\x1a&.flotilla.v1.ConsumerHeartbeatResponse\"\x06\x92\xb5\x18\x02\b\x02\x12X\n" +
+	"\vJoinClassic\x12\x1f.flotilla.v1.JoinClassicRequest\x1a .flotilla.v1.JoinClassicResponse\"\x06\x92\xb5\x18\x02\b\x02\x12X\n" +
+	"\vSyncClassic\x12\x1f.flotilla.v1.SyncClassicRequest\x1a .flotilla.v1.SyncClassicResponse\"\x06\x92\xb5\x18\x02\b\x02\x12R\n" +
+	"\tHeartbeat\x12\x1d.flotilla.v1.HeartbeatRequest\x1a\x1e.flotilla.v1.HeartbeatResponse\"\x06\x92\xb5\x18\x02\b\x02\x12U\n" +
 	"\n" +
-	"GetOffsets\x12\x1e.flotilla.v1.GetOffsetsRequest\x1a\x1f.flotilla.v1.GetOffsetsResponse\x12V\n" +
-	"\rDeleteOffsets\x12!.flotilla.v1.DeleteOffsetsRequest\x1a\".flotilla.v1.DeleteOffsetsResponse\x12G\n" +
-	"\bGetGroup\x12\x1c.flotilla.v1.GetGroupRequest\x1a\x1d.flotilla.v1.GetGroupResponse\x12M\n" +
+	"LeaveGroup\x12\x1e.flotilla.v1.LeaveGroupRequest\x1a\x1f.flotilla.v1.LeaveGroupResponse\"\x06\x92\xb5\x18\x02\b\x02\x12^\n" +
+	"\rCommitOffsets\x12!.flotilla.v1.CommitOffsetsRequest\x1a\".flotilla.v1.CommitOffsetsResponse\"\x06\x92\xb5\x18\x02\b\x02\x12U\n" +
 	"\n" +
-	"ListGroups\x12\x1e.flotilla.v1.ListGroupsRequest\x1a\x1f.flotilla.v1.ListGroupsResponse\x12S\n" +
-	"\fResetOffsets\x12 .flotilla.v1.ResetOffsetsRequest\x1a!.flotilla.v1.ResetOffsetsResponse\x12P\n" +
-	"\vDeleteGroup\x12\x1f.flotilla.v1.DeleteGroupRequest\x1a .flotilla.v1.DeleteGroupResponseB3\n" +
+	"GetOffsets\x12\x1e.flotilla.v1.GetOffsetsRequest\x1a\x1f.flotilla.v1.GetOffsetsResponse\"\x06\x92\xb5\x18\x02\b\x01\x12^\n" +
+	"\rDeleteOffsets\x12!.flotilla.v1.DeleteOffsetsRequest\x1a\".flotilla.v1.DeleteOffsetsResponse\"\x06\x92\xb5\x18\x02\b\x02\x12O\n" +
+	"\bGetGroup\x12\x1c.flotilla.v1.GetGroupRequest\x1a\x1d.flotilla.v1.GetGroupResponse\"\x06\x92\xb5\x18\x02\b\x01\x12U\n" +
+	"\n" +
+	"ListGroups\x12\x1e.flotilla.v1.ListGroupsRequest\x1a\x1f.flotilla.v1.ListGroupsResponse\"\x06\x92\xb5\x18\x02\b\x01\x12[\n" +
+	"\fResetOffsets\x12 .flotilla.v1.ResetOffsetsRequest\x1a!.flotilla.v1.ResetOffsetsResponse\"\x06\x92\xb5\x18\x02\b\x02\x12X\n" +
+	"\vDeleteGroup\x12\x1f.flotilla.v1.DeleteGroupRequest\x1a .flotilla.v1.DeleteGroupResponse\"\x06\x92\xb5\x18\x02\b\x02B3\n" +
 	"\vflotilla.v1B\n" +
 	"GroupProtoP\x01Z\x16flotilla/v1;flotillav1b\x06proto3"
 

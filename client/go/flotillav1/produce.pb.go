@@ -1094,10 +1094,11 @@ const file_flotilla_v1_produce_proto_rawDesc = "" +
 	"\x10ACKS_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vACKS_QUORUM\x10\x01\x12\x0f\n" +
 	"\vACKS_LEADER\x10\x02\x12\r\n" +
-	"\tACKS_NONE\x10\x032\x87\x02\n" +
-	"\x0eProduceService\x12S\n" +
-	"\fInitProducer\x12 .flotilla.v1.InitProducerRequest\x1a!.flotilla.v1.InitProducerResponse\x12D\n" +
-	"\aProduce\x12\x1b.flotilla.v1.ProduceRequest\x1a\x1c.flotilla.v1.ProduceResponse\x12Z\n" +
+	"\tACKS_NONE\x10\x032\xbc\x02\n" +
+	"\x0eProduceService\x12g\n" +
+	"\fInitProducer\x12 .flotilla.v1.InitProducerRequest\x1a!.flotilla.v1.InitProducerResponse\"\x12\x92\xb5\x18\x0e\b\x03\x12\n" +
+	"request_id\x12e\n" +
+	"\aProduce\x12\x1b.flotilla.v1.ProduceRequest\x1a\x1c.flotilla.v1.ProduceResponse\"\x1f\x92\xb5\x18\x1b\b\x03\x12\x17items.batch.producer_id\x12Z\n" +
 	"\rProduceStream\x12!.flotilla.v1.ProduceStreamRequest\x1a\".flotilla.v1.ProduceStreamResponse(\x010\x01B5\n" +
 	"\vflotilla.v1B\fProduceProtoP\x01Z\x16flotilla/v1;flotillav1b\x06proto3"
 

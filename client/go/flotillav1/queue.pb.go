@@ -1630,9 +1630,11 @@ type GetQueueResponse struct {
 	// Some partitions did not respond, so `unread` and the age may be too small.
 	Incomplete bool `protobuf:"varint,8,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
 	// With `jobs_max`. Absent from older brokers.
-	Unfinished    *UnfinishedJobs `protobuf:"bytes,9,opt,name=unfinished,proto3" json:"unfinished,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Unfinished *UnfinishedJobs `protobuf:"bytes,9,opt,name=unfinished,proto3" json:"unfinished,omitempty"`
+	// How many of its topics the caller may not describe. `topics` and `counts` leave them out.
+	HiddenTopicCount int32 `protobuf:"varint,10,opt,name=hidden_topic_count,json=hiddenTopicCount,proto3" json:"hidden_topic_count,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *GetQueueResponse) Reset() {
@@ -1726,6 +1728,13 @@ func (x *GetQueueResponse) GetUnfinished() *UnfinishedJobs {
 		return x.Unfinished
 	}
 	return nil
+}
+
+func (x *GetQueueResponse) GetHiddenTopicCount() int32 {
+	if x != nil {
+		return x.HiddenTopicCount
+	}
+	return 0
 }
 
 // Which queues to list.
@@ -2772,7 +2781,7 @@ var File_flotilla_v1_queue_proto protoreflect.FileDescriptor
 
 const file_flotilla_v1_queue_proto_rawDesc = "" +
 	"\n" +
-	"\x17flotilla/v1/queue.proto\x12\vflotilla.v1\x1a\x18flotilla/v1/common.proto\x1a\x19flotilla/v1/records.proto\"\x88\x02\n" +
+	"\x17flotilla/v1/queue.proto\x12\vflotilla.v1\x1a\x18flotilla/v1/common.proto\x1a\x18flotilla/v1/errors.proto\x1a\x19flotilla/v1/records.proto\"\x88\x02\n" +
 	"\rQueueSettings\x12-\n" +
 	"\x05order\x18\x01 \x01(\x0e2\x17.flotilla.v1.QueueOrderR\x05order\x12%\n" +
 	"\x0edeliveries_max\x18\x02 \x01(\x05R\rdeliveriesMax\x12$\n" +
@@ -2878,7 +2887,7 @@ const file_flotilla_v1_queue_proto_rawDesc = "" +
 	"\n" +
 	"QueueTopic\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x120\n" +
-	"\x06counts\x18\x02 \x01(\v2\x18.flotilla.v1.QueueCountsR\x06counts\"\xa9\x03\n" +
+	"\x06counts\x18\x02 \x01(\v2\x18.flotilla.v1.QueueCountsR\x06counts\"\xd7\x03\n" +
 	"\x10GetQueueResponse\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x126\n" +
 	"\bsettings\x18\x02 \x01(\v2\x1a.flotilla.v1.QueueSettingsR\bsettings\x120\n" +
@@ -2892,7 +2901,9 @@ const file_flotilla_v1_queue_proto_rawDesc = "" +
 	"incomplete\x12;\n" +
 	"\n" +
 	"unfinished\x18\t \x01(\v2\x1b.flotilla.v1.UnfinishedJobsR\n" +
-	"unfinished\"p\n" +
+	"unfinished\x12,\n" +
+	"\x12hidden_topic_count\x18\n" +
+	" \x01(\x05R\x10hiddenTopicCount\"p\n" +
 	"\x11ListQueuesRequest\x12\x1f\n" +
 	"\vname_prefix\x18\x01 \x01(\tR\n" +
 	"namePrefix\x12\x1b\n" +
@@ -2993,20 +3004,21 @@ const file_flotilla_v1_queue_proto_rawDesc = "" +
 	"\x14JOB_STATUS_IN_FLIGHT\x10\x02\x12\x1f\n" +
 	"\x1bJOB_STATUS_WAITING_FOR_TIME\x10\x03\x12\x1e\n" +
 	"\x1aJOB_STATUS_WAITING_FOR_KEY\x10\x04\x12\x13\n" +
-	"\x0fJOB_STATUS_DEAD\x10\x052\x92\x06\n" +
-	"\fQueueService\x12;\n" +
-	"\x04Take\x12\x18.flotilla.v1.TakeRequest\x1a\x19.flotilla.v1.TakeResponse\x12A\n" +
-	"\x06Settle\x12\x1a.flotilla.v1.SettleRequest\x1a\x1b.flotilla.v1.SettleResponse\x12P\n" +
-	"\vCreateQueue\x12\x1f.flotilla.v1.CreateQueueRequest\x1a .flotilla.v1.CreateQueueResponse\x12G\n" +
-	"\bGetQueue\x12\x1c.flotilla.v1.GetQueueRequest\x1a\x1d.flotilla.v1.GetQueueResponse\x12M\n" +
+	"\x0fJOB_STATUS_DEAD\x10\x052\xf7\x06\n" +
+	"\fQueueService\x12C\n" +
+	"\x04Take\x12\x18.flotilla.v1.TakeRequest\x1a\x19.flotilla.v1.TakeResponse\"\x06\x92\xb5\x18\x02\b\x02\x12I\n" +
+	"\x06Settle\x12\x1a.flotilla.v1.SettleRequest\x1a\x1b.flotilla.v1.SettleResponse\"\x06\x92\xb5\x18\x02\b\x02\x12d\n" +
+	"\vCreateQueue\x12\x1f.flotilla.v1.CreateQueueRequest\x1a .flotilla.v1.CreateQueueResponse\"\x12\x92\xb5\x18\x0e\b\x03\x12\n" +
+	"request_id\x12O\n" +
+	"\bGetQueue\x12\x1c.flotilla.v1.GetQueueRequest\x1a\x1d.flotilla.v1.GetQueueResponse\"\x06\x92\xb5\x18\x02\b\x01\x12U\n" +
 	"\n" +
-	"ListQueues\x12\x1e.flotilla.v1.ListQueuesRequest\x1a\x1f.flotilla.v1.ListQueuesResponse\x12M\n" +
+	"ListQueues\x12\x1e.flotilla.v1.ListQueuesRequest\x1a\x1f.flotilla.v1.ListQueuesResponse\"\x06\x92\xb5\x18\x02\b\x01\x12U\n" +
 	"\n" +
-	"AlterQueue\x12\x1e.flotilla.v1.AlterQueueRequest\x1a\x1f.flotilla.v1.AlterQueueResponse\x12S\n" +
-	"\fRedriveQueue\x12 .flotilla.v1.RedriveQueueRequest\x1a!.flotilla.v1.RedriveQueueResponse\x12P\n" +
-	"\vDeleteQueue\x12\x1f.flotilla.v1.DeleteQueueRequest\x1a .flotilla.v1.DeleteQueueResponse\x12P\n" +
-	"\vExportQueue\x12\x1f.flotilla.v1.ExportQueueRequest\x1a .flotilla.v1.ExportQueueResponse\x12P\n" +
-	"\vImportQueue\x12\x1f.flotilla.v1.ImportQueueRequest\x1a .flotilla.v1.ImportQueueResponseB3\n" +
+	"AlterQueue\x12\x1e.flotilla.v1.AlterQueueRequest\x1a\x1f.flotilla.v1.AlterQueueResponse\"\x06\x92\xb5\x18\x02\b\x02\x12[\n" +
+	"\fRedriveQueue\x12 .flotilla.v1.RedriveQueueRequest\x1a!.flotilla.v1.RedriveQueueResponse\"\x06\x92\xb5\x18\x02\b\x02\x12X\n" +
+	"\vDeleteQueue\x12\x1f.flotilla.v1.DeleteQueueRequest\x1a .flotilla.v1.DeleteQueueResponse\"\x06\x92\xb5\x18\x02\b\x02\x12X\n" +
+	"\vExportQueue\x12\x1f.flotilla.v1.ExportQueueRequest\x1a .flotilla.v1.ExportQueueResponse\"\x06\x92\xb5\x18\x02\b\x01\x12a\n" +
+	"\vImportQueue\x12\x1f.flotilla.v1.ImportQueueRequest\x1a .flotilla.v1.ImportQueueResponse\"\x0f\x92\xb5\x18\v\b\x03\x12\areplaceB3\n" +
 	"\vflotilla.v1B\n" +
 	"QueueProtoP\x01Z\x16flotilla/v1;flotillav1b\x06proto3"
 
@@ -3139,6 +3151,7 @@ func file_flotilla_v1_queue_proto_init() {
 		return
 	}
 	file_flotilla_v1_common_proto_init()
+	file_flotilla_v1_errors_proto_init()
 	file_flotilla_v1_records_proto_init()
 	file_flotilla_v1_queue_proto_msgTypes[1].OneofWrappers = []any{}
 	file_flotilla_v1_queue_proto_msgTypes[3].OneofWrappers = []any{}

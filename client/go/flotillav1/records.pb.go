@@ -247,7 +247,10 @@ type Record struct {
 	// When it happened, milliseconds since 1970-01-01 UTC, from 0. Absent: the batch's `append_timestamp_ms`
 	// stands for it, as it does in topics with append time (RecordBatch.timestamp_type). Errors:
 	// TIMESTAMP_OUT_OF_RANGE when more than an hour ahead of the broker's clock.
-	TimestampMs   *int64 `protobuf:"varint,4,opt,name=timestamp_ms,json=timestampMs,proto3,oneof" json:"timestamp_ms,omitempty"`
+	TimestampMs *int64 `protobuf:"varint,4,opt,name=timestamp_ms,json=timestampMs,proto3,oneof" json:"timestamp_ms,omitempty"`
+	// The record came from Kafka's protocol with the timestamp -1, and Kafka's consumers get -1 again. Ignored if
+	// `timestamp_ms` is present. Everything else treats the record as any other without `timestamp_ms`.
+	NoTimestamp   *bool `protobuf:"varint,5,opt,name=no_timestamp,json=noTimestamp,proto3,oneof" json:"no_timestamp,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -308,6 +311,13 @@ func (x *Record) GetTimestampMs() int64 {
 		return *x.TimestampMs
 	}
 	return 0
+}
+
+func (x *Record) GetNoTimestamp() bool {
+	if x != nil && x.NoTimestamp != nil {
+		return *x.NoTimestamp
+	}
+	return false
 }
 
 // A name and a value beside the record. The same name may occur several times.
@@ -768,15 +778,17 @@ var File_flotilla_v1_records_proto protoreflect.FileDescriptor
 
 const file_flotilla_v1_records_proto_rawDesc = "" +
 	"\n" +
-	"\x19flotilla/v1/records.proto\x12\vflotilla.v1\"\xb4\x01\n" +
+	"\x19flotilla/v1/records.proto\x12\vflotilla.v1\"\xed\x01\n" +
 	"\x06Record\x12\x15\n" +
 	"\x03key\x18\x01 \x01(\fH\x00R\x03key\x88\x01\x01\x12\x19\n" +
 	"\x05value\x18\x02 \x01(\fH\x01R\x05value\x88\x01\x01\x12-\n" +
 	"\aheaders\x18\x03 \x03(\v2\x13.flotilla.v1.HeaderR\aheaders\x12&\n" +
-	"\ftimestamp_ms\x18\x04 \x01(\x03H\x02R\vtimestampMs\x88\x01\x01B\x06\n" +
+	"\ftimestamp_ms\x18\x04 \x01(\x03H\x02R\vtimestampMs\x88\x01\x01\x12&\n" +
+	"\fno_timestamp\x18\x05 \x01(\bH\x03R\vnoTimestamp\x88\x01\x01B\x06\n" +
 	"\x04_keyB\b\n" +
 	"\x06_valueB\x0f\n" +
-	"\r_timestamp_ms\"T\n" +
+	"\r_timestamp_msB\x0f\n" +
+	"\r_no_timestamp\"T\n" +
 	"\x06Header\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\x12\"\n" +

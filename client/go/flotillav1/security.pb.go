@@ -3950,7 +3950,7 @@ var File_flotilla_v1_security_proto protoreflect.FileDescriptor
 
 const file_flotilla_v1_security_proto_rawDesc = "" +
 	"\n" +
-	"\x1aflotilla/v1/security.proto\x12\vflotilla.v1\x1a\x18flotilla/v1/common.proto\"T\n" +
+	"\x1aflotilla/v1/security.proto\x12\vflotilla.v1\x1a\x18flotilla/v1/common.proto\x1a\x18flotilla/v1/errors.proto\"T\n" +
 	"\fLoginRequest\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x1a\n" +
 	"\bpassword\x18\x02 \x01(\tR\bpassword\x12\x14\n" +
@@ -4237,38 +4237,46 @@ const file_flotilla_v1_security_proto_rawDesc = "" +
 	"\x11AUDIT_KIND_CHANGE\x10\x01\x12\x16\n" +
 	"\x12AUDIT_KIND_REFUSED\x10\x02\x12\x1b\n" +
 	"\x17AUDIT_KIND_WOULD_REFUSE\x10\x03\x12\x13\n" +
-	"\x0fAUDIT_KIND_LOST\x10\x042\xc4\x02\n" +
-	"\fLoginService\x12>\n" +
-	"\x05Login\x12\x19.flotilla.v1.LoginRequest\x1a\x1a.flotilla.v1.LoginResponse\x12S\n" +
-	"\fAuthenticate\x12 .flotilla.v1.AuthenticateRequest\x1a!.flotilla.v1.AuthenticateResponse\x12M\n" +
+	"\x0fAUDIT_KIND_LOST\x10\x042\xe4\x02\n" +
+	"\fLoginService\x12F\n" +
+	"\x05Login\x12\x19.flotilla.v1.LoginRequest\x1a\x1a.flotilla.v1.LoginResponse\"\x06\x92\xb5\x18\x02\b\x01\x12[\n" +
+	"\fAuthenticate\x12 .flotilla.v1.AuthenticateRequest\x1a!.flotilla.v1.AuthenticateResponse\"\x06\x92\xb5\x18\x02\b\x01\x12U\n" +
 	"\n" +
-	"LoginScram\x12\x1e.flotilla.v1.LoginScramRequest\x1a\x1f.flotilla.v1.LoginScramResponse\x12P\n" +
-	"\vGetIdentity\x12\x1f.flotilla.v1.GetIdentityRequest\x1a .flotilla.v1.GetIdentityResponse2\xc3\v\n" +
-	"\x0fSecurityService\x12D\n" +
-	"\aGetAuth\x12\x1b.flotilla.v1.GetAuthRequest\x1a\x1c.flotilla.v1.GetAuthResponse\x12M\n" +
+	"LoginScram\x12\x1e.flotilla.v1.LoginScramRequest\x1a\x1f.flotilla.v1.LoginScramResponse\"\x06\x92\xb5\x18\x02\b\x01\x12X\n" +
+	"\vGetIdentity\x12\x1f.flotilla.v1.GetIdentityRequest\x1a .flotilla.v1.GetIdentityResponse\"\x06\x92\xb5\x18\x02\b\x012\xb3\r\n" +
+	"\x0fSecurityService\x12L\n" +
+	"\aGetAuth\x12\x1b.flotilla.v1.GetAuthRequest\x1a\x1c.flotilla.v1.GetAuthResponse\"\x06\x92\xb5\x18\x02\b\x01\x12a\n" +
 	"\n" +
-	"UpdateAuth\x12\x1e.flotilla.v1.UpdateAuthRequest\x1a\x1f.flotilla.v1.UpdateAuthResponse\x12M\n" +
+	"UpdateAuth\x12\x1e.flotilla.v1.UpdateAuthRequest\x1a\x1f.flotilla.v1.UpdateAuthResponse\"\x12\x92\xb5\x18\x0e\b\x03\x12\n" +
+	"request_id\x12a\n" +
 	"\n" +
-	"CreateUser\x12\x1e.flotilla.v1.CreateUserRequest\x1a\x1f.flotilla.v1.CreateUserResponse\x12M\n" +
+	"CreateUser\x12\x1e.flotilla.v1.CreateUserRequest\x1a\x1f.flotilla.v1.CreateUserResponse\"\x12\x92\xb5\x18\x0e\b\x03\x12\n" +
+	"request_id\x12a\n" +
 	"\n" +
-	"UpdateUser\x12\x1e.flotilla.v1.UpdateUserRequest\x1a\x1f.flotilla.v1.UpdateUserResponse\x12M\n" +
+	"UpdateUser\x12\x1e.flotilla.v1.UpdateUserRequest\x1a\x1f.flotilla.v1.UpdateUserResponse\"\x12\x92\xb5\x18\x0e\b\x03\x12\n" +
+	"request_id\x12a\n" +
 	"\n" +
-	"DeleteUser\x12\x1e.flotilla.v1.DeleteUserRequest\x1a\x1f.flotilla.v1.DeleteUserResponse\x12J\n" +
-	"\tListUsers\x12\x1d.flotilla.v1.ListUsersRequest\x1a\x1e.flotilla.v1.ListUsersResponse\x12S\n" +
-	"\fCreateApiKey\x12 .flotilla.v1.CreateApiKeyRequest\x1a!.flotilla.v1.CreateApiKeyResponse\x12S\n" +
-	"\fDeleteApiKey\x12 .flotilla.v1.DeleteApiKeyRequest\x1a!.flotilla.v1.DeleteApiKeyResponse\x12J\n" +
-	"\tAddGrants\x12\x1d.flotilla.v1.AddGrantsRequest\x1a\x1e.flotilla.v1.AddGrantsResponse\x12S\n" +
-	"\fRemoveGrants\x12 .flotilla.v1.RemoveGrantsRequest\x1a!.flotilla.v1.RemoveGrantsResponse\x12M\n" +
+	"DeleteUser\x12\x1e.flotilla.v1.DeleteUserRequest\x1a\x1f.flotilla.v1.DeleteUserResponse\"\x12\x92\xb5\x18\x0e\b\x03\x12\n" +
+	"request_id\x12R\n" +
+	"\tListUsers\x12\x1d.flotilla.v1.ListUsersRequest\x1a\x1e.flotilla.v1.ListUsersResponse\"\x06\x92\xb5\x18\x02\b\x01\x12[\n" +
+	"\fCreateApiKey\x12 .flotilla.v1.CreateApiKeyRequest\x1a!.flotilla.v1.CreateApiKeyResponse\"\x06\x92\xb5\x18\x02\b\x04\x12g\n" +
+	"\fDeleteApiKey\x12 .flotilla.v1.DeleteApiKeyRequest\x1a!.flotilla.v1.DeleteApiKeyResponse\"\x12\x92\xb5\x18\x0e\b\x03\x12\n" +
+	"request_id\x12^\n" +
+	"\tAddGrants\x12\x1d.flotilla.v1.AddGrantsRequest\x1a\x1e.flotilla.v1.AddGrantsResponse\"\x12\x92\xb5\x18\x0e\b\x03\x12\n" +
+	"request_id\x12g\n" +
+	"\fRemoveGrants\x12 .flotilla.v1.RemoveGrantsRequest\x1a!.flotilla.v1.RemoveGrantsResponse\"\x12\x92\xb5\x18\x0e\b\x03\x12\n" +
+	"request_id\x12U\n" +
 	"\n" +
-	"ListGrants\x12\x1e.flotilla.v1.ListGrantsRequest\x1a\x1f.flotilla.v1.ListGrantsResponse\x12P\n" +
-	"\vCheckAccess\x12\x1f.flotilla.v1.CheckAccessRequest\x1a .flotilla.v1.CheckAccessResponse\x12G\n" +
-	"\bSetQuota\x12\x1c.flotilla.v1.SetQuotaRequest\x1a\x1d.flotilla.v1.SetQuotaResponse\x12M\n" +
+	"ListGrants\x12\x1e.flotilla.v1.ListGrantsRequest\x1a\x1f.flotilla.v1.ListGrantsResponse\"\x06\x92\xb5\x18\x02\b\x01\x12X\n" +
+	"\vCheckAccess\x12\x1f.flotilla.v1.CheckAccessRequest\x1a .flotilla.v1.CheckAccessResponse\"\x06\x92\xb5\x18\x02\b\x01\x12[\n" +
+	"\bSetQuota\x12\x1c.flotilla.v1.SetQuotaRequest\x1a\x1d.flotilla.v1.SetQuotaResponse\"\x12\x92\xb5\x18\x0e\b\x03\x12\n" +
+	"request_id\x12U\n" +
 	"\n" +
-	"ListQuotas\x12\x1e.flotilla.v1.ListQuotasRequest\x1a\x1f.flotilla.v1.ListQuotasResponse\x12\\\n" +
-	"\x0fListAuditEvents\x12#.flotilla.v1.ListAuditEventsRequest\x1a$.flotilla.v1.ListAuditEventsResponse\x12V\n" +
-	"\rGetTopicUsage\x12!.flotilla.v1.GetTopicUsageRequest\x1a\".flotilla.v1.GetTopicUsageResponse\x12S\n" +
-	"\fExportAccess\x12 .flotilla.v1.ExportAccessRequest\x1a!.flotilla.v1.ExportAccessResponse\x12S\n" +
-	"\fImportAccess\x12 .flotilla.v1.ImportAccessRequest\x1a!.flotilla.v1.ImportAccessResponseB6\n" +
+	"ListQuotas\x12\x1e.flotilla.v1.ListQuotasRequest\x1a\x1f.flotilla.v1.ListQuotasResponse\"\x06\x92\xb5\x18\x02\b\x01\x12d\n" +
+	"\x0fListAuditEvents\x12#.flotilla.v1.ListAuditEventsRequest\x1a$.flotilla.v1.ListAuditEventsResponse\"\x06\x92\xb5\x18\x02\b\x01\x12^\n" +
+	"\rGetTopicUsage\x12!.flotilla.v1.GetTopicUsageRequest\x1a\".flotilla.v1.GetTopicUsageResponse\"\x06\x92\xb5\x18\x02\b\x01\x12[\n" +
+	"\fExportAccess\x12 .flotilla.v1.ExportAccessRequest\x1a!.flotilla.v1.ExportAccessResponse\"\x06\x92\xb5\x18\x02\b\x02\x12[\n" +
+	"\fImportAccess\x12 .flotilla.v1.ImportAccessRequest\x1a!.flotilla.v1.ImportAccessResponse\"\x06\x92\xb5\x18\x02\b\x02B6\n" +
 	"\vflotilla.v1B\rSecurityProtoP\x01Z\x16flotilla/v1;flotillav1b\x06proto3"
 
 var (
@@ -4443,6 +4451,7 @@ func file_flotilla_v1_security_proto_init() {
 		return
 	}
 	file_flotilla_v1_common_proto_init()
+	file_flotilla_v1_errors_proto_init()
 	file_flotilla_v1_security_proto_msgTypes[18].OneofWrappers = []any{}
 	file_flotilla_v1_security_proto_msgTypes[38].OneofWrappers = []any{}
 	type x struct{}

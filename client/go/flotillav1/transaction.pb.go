@@ -1632,7 +1632,7 @@ var File_flotilla_v1_transaction_proto protoreflect.FileDescriptor
 
 const file_flotilla_v1_transaction_proto_rawDesc = "" +
 	"\n" +
-	"\x1dflotilla/v1/transaction.proto\x12\vflotilla.v1\x1a\x18flotilla/v1/common.proto\x1a\x17flotilla/v1/group.proto\x1a\x19flotilla/v1/produce.proto\"\xff\x01\n" +
+	"\x1dflotilla/v1/transaction.proto\x12\vflotilla.v1\x1a\x18flotilla/v1/common.proto\x1a\x18flotilla/v1/errors.proto\x1a\x17flotilla/v1/group.proto\x1a\x19flotilla/v1/produce.proto\"\xff\x01\n" +
 	"\rCommitRequest\x123\n" +
 	"\x06writes\x18\x01 \x03(\v2\x1b.flotilla.v1.ProduceRequestR\x06writes\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x16\n" +
@@ -1768,16 +1768,17 @@ const file_flotilla_v1_transaction_proto_rawDesc = "" +
 	"\x15ABORT_REASON_OPERATOR\x10\x04\x12\x1d\n" +
 	"\x19ABORT_REASON_WRITE_FAILED\x10\x05\x12\x19\n" +
 	"\x15ABORT_REASON_ORPHANED\x10\x06\x12 \n" +
-	"\x1cABORT_REASON_UNSAFE_RECOVERY\x10\a2\xb3\x05\n" +
-	"\x12TransactionService\x12A\n" +
-	"\x06Commit\x12\x1a.flotilla.v1.CommitRequest\x1a\x1b.flotilla.v1.CommitResponse\x12_\n" +
-	"\x10InitTransactions\x12$.flotilla.v1.InitTransactionsRequest\x1a%.flotilla.v1.InitTransactionsResponse\x12>\n" +
-	"\x05Begin\x12\x19.flotilla.v1.BeginRequest\x1a\x1a.flotilla.v1.BeginResponse\x128\n" +
-	"\x03End\x12\x17.flotilla.v1.EndRequest\x1a\x18.flotilla.v1.EndResponse\x12Y\n" +
-	"\x0eGetTransaction\x12\".flotilla.v1.GetTransactionRequest\x1a#.flotilla.v1.GetTransactionResponse\x12_\n" +
-	"\x10ListTransactions\x12$.flotilla.v1.ListTransactionsRequest\x1a%.flotilla.v1.ListTransactionsResponse\x12_\n" +
-	"\x10AbortTransaction\x12$.flotilla.v1.AbortTransactionRequest\x1a%.flotilla.v1.AbortTransactionResponse\x12b\n" +
-	"\x11DescribeProducers\x12%.flotilla.v1.DescribeProducersRequest\x1a&.flotilla.v1.DescribeProducersResponseB9\n" +
+	"\x1cABORT_REASON_UNSAFE_RECOVERY\x10\a2\xee\x06\n" +
+	"\x12TransactionService\x12i\n" +
+	"\x06Commit\x12\x1a.flotilla.v1.CommitRequest\x1a\x1b.flotilla.v1.CommitResponse\"&\x92\xb5\x18\"\b\x03\x12\x05group\x12\x05queue\x12\x10transactional_id\x12\xa1\x01\n" +
+	"\x10InitTransactions\x12$.flotilla.v1.InitTransactionsRequest\x1a%.flotilla.v1.InitTransactionsResponse\"@\x92\xb5\x18<\b\x03\x12\n" +
+	"request_id\x12\vproducer_id\x12\x0eexpected_epoch\x12\x0fexpected_absent\x12F\n" +
+	"\x05Begin\x12\x19.flotilla.v1.BeginRequest\x1a\x1a.flotilla.v1.BeginResponse\"\x06\x92\xb5\x18\x02\b\x02\x12@\n" +
+	"\x03End\x12\x17.flotilla.v1.EndRequest\x1a\x18.flotilla.v1.EndResponse\"\x06\x92\xb5\x18\x02\b\x02\x12a\n" +
+	"\x0eGetTransaction\x12\".flotilla.v1.GetTransactionRequest\x1a#.flotilla.v1.GetTransactionResponse\"\x06\x92\xb5\x18\x02\b\x01\x12g\n" +
+	"\x10ListTransactions\x12$.flotilla.v1.ListTransactionsRequest\x1a%.flotilla.v1.ListTransactionsResponse\"\x06\x92\xb5\x18\x02\b\x01\x12\x86\x01\n" +
+	"\x10AbortTransaction\x12$.flotilla.v1.AbortTransactionRequest\x1a%.flotilla.v1.AbortTransactionResponse\"%\x92\xb5\x18!\b\x03\x12\x0etransaction_id\x12\rvalidate_only\x12j\n" +
+	"\x11DescribeProducers\x12%.flotilla.v1.DescribeProducersRequest\x1a&.flotilla.v1.DescribeProducersResponse\"\x06\x92\xb5\x18\x02\b\x01B9\n" +
 	"\vflotilla.v1B\x10TransactionProtoP\x01Z\x16flotilla/v1;flotillav1b\x06proto3"
 
 var (
@@ -1871,6 +1872,7 @@ func file_flotilla_v1_transaction_proto_init() {
 		return
 	}
 	file_flotilla_v1_common_proto_init()
+	file_flotilla_v1_errors_proto_init()
 	file_flotilla_v1_group_proto_init()
 	file_flotilla_v1_produce_proto_init()
 	file_flotilla_v1_transaction_proto_msgTypes[3].OneofWrappers = []any{}
