@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"io"
-	"path"
 	"slices"
 	"strings"
 	"time"
@@ -16,6 +15,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"flotilla.internal/flotilla/flotillav1"
 )
@@ -39,8 +39,6 @@ type callPolicy struct {
 	grpc.EmptyCallOption
 	// One attempt, without a timeout: the caller retries, and a large response may take long on a slow link.
 	once bool
-	// The request may be repeated, although its method does not say so.
-	idempotent bool
 	// Finds an error among the results of a response. It counts as the error of the call.
 	resultError func(response any) *Error
 	// Receives the node of a stream.
@@ -62,7 +60,7 @@ type channel struct{ *Client }
 // Invoke repeats a unary call, on another node each time, as long as its errors and ctx allow that.
 func (c channel) Invoke(ctx context.Context, method string, request, response any, options ...grpc.CallOption) error {
 	policy := policyOf(options)
-	request, repeatable := withRequestID(method, request)
+	request = withRequestID(request)
 	_, limited := ctx.Deadline()
 	if !limited && !policy.once {
 		limit, cancel := context.WithTimeout(ctx, c.timeout)
@@ -79,7 +77,7 @@ func (c channel) Invoke(ctx context.Context, method string, request, response an
 		if ctx.Err() == nil || last == nil {
 			last = failure
 		}
-		if ctx.Err() == nil && (policy.once || !mayRepeat(failure, repeatable || policy.idempotent)) {
+		if ctx.Err() == nil && (policy.once || !mayRepeat(failure, isIdempotent(method, request))) {
 			return failure
 		}
 		if !limited && time.Since(began) >= c.retryTimeout() {
@@ -124,39 +122,53 @@ func mayRepeat(failure *Error, repeatable bool) bool {
 	return failure.Retry == flotillav1.Retry_RETRY_SAFE || (repeatable && failure.Retry != flotillav1.Retry_RETRY_NEVER)
 }
 
-// Calls of CoordinationService and TransactionService that are safe to repeat, whatever their fields say.
-var safeCalls = []string{"OpenSession", "KeepAlive", "CloseSession", "Lock", "Campaign", "RaiseFence", "Begin", "End"}
-
-// Whether the call is idempotent: it only reads, its comment says so (all of GroupService and QueueService), or it has a
-// request_id. A request that can have one and has none gets one.
-func withRequestID(method string, request any) (any, bool) {
-	name := path.Base(method)
-	for _, reads := range []string{"Get", "List", "Check", "Fetch", "Lookup", "Scan", "Describe", "Range"} {
-		if strings.HasPrefix(name, reads) {
-			return request, true
-		}
-	}
-	switch typed := request.(type) {
-	case *flotillav1.CommitRequest:
-		return request, typed.GetGroup() != "" || typed.GetQueue() != "" || typed.GetTransactionalId() != ""
-	case *flotillav1.ImportQueueRequest:
-		return request, typed.GetReplace()
-	case *flotillav1.AbortTransactionRequest:
-		return request, typed.GetTransactionId() != 0
-	}
+// A request that can have a request_id and has none gets one.
+func withRequestID(request any) any {
 	message, ok := request.(proto.Message)
 	if !ok {
-		return request, false
+		return request
 	}
 	field := message.ProtoReflect().Descriptor().Fields().ByName("request_id")
-	if field == nil {
-		return request, strings.Contains(method, ".GroupService/") || strings.Contains(method, ".QueueService/") || slices.Contains(safeCalls, name)
-	}
-	if !message.ProtoReflect().Has(field) {
+	if field != nil && !message.ProtoReflect().Has(field) {
 		message = proto.Clone(message)
 		message.ProtoReflect().Set(field, protoreflect.ValueOfString(rand.Text()))
 	}
-	return message, true
+	return message
+}
+
+// As the method's proto declares it.
+func isIdempotent(method string, request any) bool {
+	name := strings.ReplaceAll(strings.TrimPrefix(method, "/"), "/", ".")
+	descriptor, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(name))
+	message, ok := request.(proto.Message)
+	if err != nil || !ok {
+		return false
+	}
+	traits, _ := proto.GetExtension(descriptor.Options(), flotillav1.E_MethodTraits).(*flotillav1.MethodTraits)
+	if level := traits.GetIdempotency(); level != flotillav1.Idempotency_IDEMPOTENCY_IF_SET {
+		return level == flotillav1.Idempotency_IDEMPOTENCY_READ_ONLY || level == flotillav1.Idempotency_IDEMPOTENCY_ALWAYS
+	}
+	return slices.ContainsFunc(traits.GetFields(), func(path string) bool { return isSet(message.ProtoReflect(), path) })
+}
+
+func isSet(message protoreflect.Message, path string) bool {
+	name, rest, nested := strings.Cut(path, ".")
+	field := message.Descriptor().Fields().ByName(protoreflect.Name(name))
+	switch {
+	case field == nil:
+		return false
+	case !nested:
+		return message.Has(field)
+	case !field.IsList():
+		return isSet(message.Get(field).Message(), rest)
+	}
+	elements := message.Get(field).List()
+	for i := range elements.Len() {
+		if !isSet(elements.Get(i).Message(), rest) {
+			return false
+		}
+	}
+	return true
 }
 
 // False: ctx ended before.

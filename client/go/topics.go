@@ -172,7 +172,7 @@ func (t *CompactedTopic) write(ctx context.Context, record *flotillav1.Record, c
 		condition(request.Items[0])
 	}
 	resultError := func(response any) *Error { return firstError(response.(*flotillav1.ProduceResponse).Results) }
-	response, err := t.client.produce.Produce(ctx, request, callPolicy{idempotent: true, resultError: resultError})
+	response, err := t.client.produce.Produce(ctx, request, callPolicy{resultError: resultError})
 	for _, result := range response.GetResults() {
 		for _, placement := range result.Placements { // one
 			metadata.Partition, metadata.Offset = placement.Partition, placement.GetBaseOffset()

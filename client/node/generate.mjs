@@ -18,7 +18,7 @@ for (const file of readdirSync(protos).sort()) {
   if (file.endsWith(".proto")) protobuf.parse(readFileSync(join(protos, file), "utf8"), root, { alternateCommentMode: true });
 }
 const flotilla = root.lookup("flotilla.v1");
-// What errors always come with is in each error; the option that says so needs protos that are not loaded.
+// The declarations of options extend protos that are not loaded. Methods keep their option values without them.
 for (const item of [...flotilla.nestedArray]) if (item instanceof protobuf.Field) flotilla.remove(item);
 root.resolveAll();
 

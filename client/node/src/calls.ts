@@ -1,7 +1,7 @@
 // The calls of all services by their names, connected.
 import { randomUUID } from "node:crypto";
 import type { Brokers } from "./brokers";
-import { decode, encode, type Method, methods } from "./codec";
+import { decode, encode, isIdempotent, type Method, methods } from "./codec";
 import { isTransient } from "./errors";
 import type { Calls, TopicRef } from "./generated";
 import { backoffMs, pause } from "./waiting";
@@ -27,14 +27,6 @@ export type Input<T> = T extends bigint
         ? (T extends TopicRef ? string : never) | { [Name in keyof T]?: Input<T[Name]> | undefined }
         : T;
 
-// Whether a call is safe to retry when its outcome is unknown. Produce is not: without a producer id, records would be duplicated.
-function isIdempotent(name: string, request: { [field: string]: unknown }): boolean {
-  if (name === "commit") return Boolean(request["group"] || request["queue"] || request["transactionalId"]);
-  if (name === "importQueue") return Boolean(request["replace"]);
-  if (name === "abortTransaction") return Number(request["transactionId"] ?? 0) !== 0;
-  return name !== "produce";
-}
-
 /** @internal */
 export function makeCalls(brokers: Brokers): Calls {
   const calls: { [name: string]: unknown } = {};
@@ -44,12 +36,16 @@ export function makeCalls(brokers: Brokers): Calls {
   return calls as unknown as Calls;
 }
 
+// With it a repeated call gets the answer of the first one.
+function withRequestId(request: { requestId?: unknown }): object {
+  return request?.requestId ? request : { ...request, requestId: randomUUID() };
+}
+
 function unary(brokers: Brokers, method: Method) {
   return async (request: object = {}, options: CallOptions = {}): Promise<unknown> => {
-    // With it a repeated call gets the answer of the first one.
-    const sure = method.request.fields["requestId"] === undefined ? request : { requestId: randomUUID(), ...request };
+    const sure = method.request.fields["requestId"] === undefined ? request : withRequestId(request);
     const bytes = encode(method.request, sure);
-    const repeatable = isIdempotent(method.name, { ...sure });
+    const repeatable = isIdempotent(method, sure);
     const how = { timeoutMs: options.timeoutMs ?? brokers.timeoutMs, repeatable, signal: options.signal };
     return brokers.call(method, bytes, how, (answer) => decode(method.response, answer));
   };

@@ -20,6 +20,8 @@ export interface Method {
   response: protobuf.Type;
   requestStream: boolean;
   responseStream: boolean;
+  /** flotilla.v1.MethodTraits. */
+  traits: { idempotency?: string; fields?: string | string[] };
 }
 
 /** By the names in Calls: "createTopic". */
@@ -35,6 +37,7 @@ for (const service of messages.nestedArray) {
       response: method.resolvedResponseType as protobuf.Type,
       requestStream: method.requestStream === true,
       responseStream: method.responseStream === true,
+      traits: (method.parsedOptions as { "(method_traits)"?: Method["traits"] }[] | undefined)?.[0]?.["(method_traits)"] ?? {},
     });
   }
 }
@@ -43,6 +46,23 @@ export function methodNamed(name: string): Method {
   const method = methods.get(name);
   if (method === undefined) throw new Error(`no call ${name}`);
   return method;
+}
+
+/** As the method's proto declares it. `request` is one that encode() accepts. */
+export function isIdempotent({ traits, request: type }: Method, request: object): boolean {
+  if (traits.idempotency === "IDEMPOTENCY_READ_ONLY" || traits.idempotency === "IDEMPOTENCY_ALWAYS") return true;
+  return [traits.fields ?? []].flat().some((path) => isSet(type, request, path.split(".")));
+}
+
+function isSet(type: protobuf.Type, message: unknown, [step = "", ...rest]: string[]): boolean {
+  const field = type.fields[protobuf.util.camelCase(step)];
+  const value = field && (message as { [name: string]: unknown } | null | undefined)?.[field.name];
+  if (field?.resolvedType instanceof protobuf.Type) {
+    const inner = field.resolvedType;
+    return (field.repeated ? ((value ?? []) as unknown[]) : [value]).every((element) => isSet(inner, element, rest));
+  }
+  if (field === undefined || value === undefined || value === null) return false;
+  return field.partOf !== null || (field.type === "string" ? value !== "" : Number(value) !== 0);
 }
 
 export function decode<T>(type: protobuf.Type, bytes: Uint8Array): T {

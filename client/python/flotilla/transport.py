@@ -10,6 +10,8 @@ import uuid
 from typing import Any, Callable, Iterator, TypeVar
 
 import grpc
+from google.protobuf import descriptor_pool
+from google.protobuf.message import Message
 
 from flotilla.backoff import ATTEMPT_S, Backoff
 from flotilla.discovery import Connection, Discovery
@@ -20,12 +22,11 @@ from flotilla.v1 import (
     cluster_pb2_grpc,
     consume_pb2_grpc,
     coordination_pb2_grpc,
+    errors_pb2,
     group_pb2_grpc,
     produce_pb2,
     produce_pb2_grpc,
-    queue_pb2,
     queue_pb2_grpc,
-    transaction_pb2,
     transaction_pb2_grpc,
 )
 
@@ -213,16 +214,28 @@ def _dial(
     return Connection(address, grpc.secure_channel(address, credentials, [*options, ("grpc.ssl_target_name_override", tls_name)]))
 
 
-def _is_idempotent(request: Any) -> bool:
-    if isinstance(request, produce_pb2.ProduceRequest):
-        return all(item.batch.producer_id for item in request.items)
-    if isinstance(request, transaction_pb2.CommitRequest):
-        return bool(request.group or request.queue or request.transactional_id)
-    if isinstance(request, queue_pb2.ImportQueueRequest):
-        return request.replace
-    if isinstance(request, transaction_pb2.AbortTransactionRequest):
-        return bool(request.transaction_id)
-    return True
+@functools.cache
+def _traits_of(path: str) -> errors_pb2.MethodTraits:
+    try:
+        method = descriptor_pool.Default().FindMethodByName(path[1:].replace("/", "."))
+    except KeyError:
+        return errors_pb2.MethodTraits()
+    traits: errors_pb2.MethodTraits = method.GetOptions().Extensions[errors_pb2.method_traits]
+    return traits
+
+
+def _is_set(message: Any, path: str) -> bool:
+    name, _, rest = path.partition(".")
+    if not rest:
+        return any(field.name == name for field, _ in message.ListFields())
+    value = getattr(message, name)
+    return all(_is_set(element, rest) for element in ([value] if isinstance(value, Message) else value))
+
+
+def _is_idempotent(path: str, request: Any) -> bool:
+    traits = _traits_of(path)
+    always = traits.idempotency in (errors_pb2.IDEMPOTENCY_READ_ONLY, errors_pb2.IDEMPOTENCY_ALWAYS)
+    return always or any(_is_set(request, field) for field in traits.fields)
 
 
 class _Channel:
@@ -243,7 +256,7 @@ class _Channel:
                 request.CopyFrom(asked)
                 request.request_id = uuid.uuid4().hex  # it makes the call idempotent
             seconds = transport.timeout if timeout is None else timeout
-            return transport.repeat(functools.partial(once, request), seconds, idempotent=_is_idempotent(request))
+            return transport.repeat(functools.partial(once, request), seconds, idempotent=_is_idempotent(method, request))
 
         return call
 

@@ -2,10 +2,9 @@ package flotilla.client;
 
 import com.google.protobuf.Descriptors.FieldDescriptor;
 import com.google.protobuf.Message;
-import flotilla.v1.AbortTransactionRequest;
-import flotilla.v1.CommitRequest;
-import flotilla.v1.ImportQueueRequest;
-import flotilla.v1.ProduceRequest;
+import flotilla.v1.ErrorsProto;
+import flotilla.v1.Idempotency;
+import flotilla.v1.MethodTraits;
 import io.grpc.CallOptions;
 import io.grpc.Channel;
 import io.grpc.ClientCall;
@@ -16,7 +15,9 @@ import io.grpc.ForwardingClientCallListener.SimpleForwardingClientCallListener;
 import io.grpc.Metadata;
 import io.grpc.MethodDescriptor;
 import io.grpc.Status;
+import io.grpc.protobuf.ProtoMethodDescriptorSupplier;
 import java.time.Duration;
+import java.util.List;
 import java.util.UUID;
 import java.util.concurrent.Executor;
 import java.util.concurrent.Executors;
@@ -55,18 +56,25 @@ final class RetryingChannel extends Channel {
     return request;
   }
 
-  private static boolean isRepeatable(Object request) {
-    if (request instanceof CommitRequest commit) {
-      return !commit.getGroup().isEmpty() || !commit.getQueue().isEmpty() || !commit.getTransactionalId().isEmpty();
+  /** As the method's proto declares it. */
+  private static boolean isIdempotent(MethodDescriptor<?, ?> method, Object request) {
+    if (!(method.getSchemaDescriptor() instanceof ProtoMethodDescriptorSupplier schema && request instanceof Message message)) {
+      return false;
     }
-    if (request instanceof ImportQueueRequest queue) {
-      return queue.getReplace();
+    MethodTraits traits = schema.getMethodDescriptor().getOptions().getExtension(ErrorsProto.methodTraits);
+    return traits.getIdempotency() == Idempotency.IDEMPOTENCY_READ_ONLY
+        || traits.getIdempotency() == Idempotency.IDEMPOTENCY_ALWAYS
+        || traits.getFieldsList().stream().anyMatch(path -> isSet(message, path));
+  }
+
+  private static boolean isSet(Message message, String path) {
+    String[] steps = path.split("\\.", 2);
+    FieldDescriptor field = message.getDescriptorForType().findFieldByName(steps[0]);
+    if (steps.length == 1) {
+      return message.hasField(field);
     }
-    if (request instanceof AbortTransactionRequest abort) {
-      return abort.getTransactionId() != 0;
-    }
-    return !(request instanceof ProduceRequest produce)
-        || produce.getItemsList().stream().allMatch(item -> item.getBatch().getProducerId() != 0);
+    List<?> elements = field.isRepeated() ? (List<?>) message.getField(field) : List.of(message.getField(field));
+    return elements.stream().allMatch(element -> isSet((Message) element, steps[1]));
   }
 
   /** After a stream has lost its node, the next one is opened at another node. */
@@ -149,7 +157,7 @@ final class RetryingChannel extends Channel {
     private Brokers.Attempts attempts() {
       Deadline end = options.getDeadline();
       Duration total = end == null ? brokers.timeout : Duration.ofNanos(end.timeRemaining(TimeUnit.NANOSECONDS));
-      boolean repeatable = isRepeatable(request);
+      boolean repeatable = isIdempotent(method, request);
       return new Brokers.Attempts(total, repeatable && end == null ? Brokers.ATTEMPT : total, repeatable);
     }
   }
