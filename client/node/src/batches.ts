@@ -5,17 +5,36 @@ import { bytesOf, encode, int64Of, show, typeNamed } from "./codec";
 import { type BrokerError, FlotillaError, fromBroker, invalid } from "./errors";
 import type { Codec, ProduceResponse } from "./generated";
 import { lz4 } from "./lz4";
-import type { ProducerOptions, RecordInput } from "./producer";
 import { traceHeaders } from "./tracing";
 
 const RECORD = typeNamed("Record");
+
+/** Headers in their order, or as an object. */
+export type HeadersInput =
+  | readonly { readonly key: string; readonly value: string | Uint8Array | null; readonly valueIsNull?: boolean }[]
+  | { readonly [key: string]: string | Uint8Array | null };
+
+/** What to write. Text becomes UTF-8. A record that was consumed can be sent as it is; its partition and offset are ignored. */
+export interface RecordInput {
+  /** Records with the same key keep their order. Default: none. */
+  key?: string | Uint8Array | null;
+  /** null is a tombstone: it deletes the key in a compacted topic. */
+  value: string | Uint8Array | null;
+  headers?: HeadersInput;
+  /** Default: by the key. Ignored in a record that also has an `offset`, as a consumed one does. */
+  partition?: number | null;
+  /** When it happened, milliseconds since 1970. Default: when it is appended. */
+  timestampMs?: bigint | number | Date | null;
+}
+
+export type Compression = "none" | "lz4" | "zstd";
 
 export interface Compressor {
   codec: Codec;
   compress(records: Buffer): Buffer;
 }
 
-export function compressorOf(compression: ProducerOptions["compression"] = "none"): Compressor | undefined {
+export function compressorOf(compression: Compression = "none"): Compressor | undefined {
   if (compression === "none") return undefined;
   if (compression === "lz4") return { codec: "CODEC_LZ4", compress: lz4 };
   if (compression !== "zstd") throw invalid(`compression is ${show(compression)}; it has to be "none", "lz4" or "zstd"`);

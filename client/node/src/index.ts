@@ -6,42 +6,34 @@
 import { Brokers, type ConnectOptions } from "./brokers";
 import { makeCalls } from "./calls";
 import { CompactedTopic } from "./compacted";
-import { type ConsumeOptions, Consumer } from "./consumer";
+import type { ConsumeOptions } from "./consume_options";
+import { Consumer } from "./consumer";
 import { FlotillaError, invalid } from "./errors";
 import type * as messages from "./generated";
 import { type ElectOptions, type HeldLock, hold, type LockOptions } from "./lock";
-import { warnOfUnknownOptions } from "./options";
+import { type TopicOptions, warnOfUnknownOptions } from "./options";
 import { type ProcessBody, type ProcessOptions, Processor } from "./processor";
 import { Producer, type ProducerOptions } from "./producer";
 import { Reader, type ReadOptions } from "./reader";
 import { AtomicWriter, Transaction, type TransactOptions } from "./transaction";
 import { type JobHandler, work, type WorkOptions } from "./worker";
 
+export type { HeadersInput, RecordInput } from "./batches";
 export type { ConnectOptions } from "./brokers";
 export type { CallOptions, Input } from "./calls";
 export type { CompactedTopic, DeleteOptions, KeyReadOptions, PutOptions } from "./compacted";
-export type { ConsumeOptions, Consumer, RebalanceCallback } from "./consumer";
+export type { ConsumeOptions, RebalanceCallback } from "./consume_options";
+export type { Consumer } from "./consumer";
 export { FlotillaError, type Retry } from "./errors";
 export { delay, type Job, notBefore, RejectError, RetryAfterError } from "./jobs";
 export type { ElectOptions, HeldLock, LockOptions } from "./lock";
 export type { ProcessBody, ProcessOptions } from "./processor";
-export type { HeadersInput, Producer, ProducerOptions, RecordInput, RecordPlace } from "./producer";
+export type { Producer, ProducerOptions, RecordPlace } from "./producer";
 export type { Reader, ReadOptions } from "./reader";
 export type { ConsumedRecord, TopicPartition } from "./records";
 export { inTrace } from "./tracing";
 export type { JobHandler, WorkOptions } from "./worker";
-export type { Client, messages, Transaction, TransactOptions };
-
-export interface TopicOptions {
-  /** Default: the cluster's. */
-  partitions?: number;
-  /** 1, 3 or 5. Default: the cluster's. */
-  replicationFactor?: number;
-  /** Keeps the newest record of each key: sets `cleanup` to `compact`, unless `config` has that entry. */
-  compacted?: boolean;
-  /** Config entries, such as `{ retention_ms: 86_400_000 }`. */
-  config?: { readonly [name: string]: string | number | bigint };
-}
+export type { Client, messages, TopicOptions, Transaction, TransactOptions };
 
 /** Connects when it is first used, and keeps no program from ending. Addresses: "a:9650,b:9650", or a list; one that is up is enough. */
 export function connect(addresses: string | readonly string[], options: ConnectOptions = {}): Client {

@@ -3,7 +3,7 @@
 //
 // The records of a Poll are committed as a whole, by the token that the next Poll carries.
 import { type Brokers, RECEIVE_BYTES_MAX } from "./brokers";
-import type { ConsumeOptions } from "./consumer";
+import type { ConsumeOptions } from "./consume_options";
 import { CallbackError, Fetcher, type Progress } from "./fetcher";
 import type { PollResponse } from "./generated";
 import { LEAVE_TIMEOUT_MS, Membership, type Mode } from "./membership";

@@ -1,7 +1,7 @@
 // One member id in a group: its calls, its heartbeats and its log.
 import { randomUUID } from "node:crypto";
 import type { Attempts, Brokers } from "./brokers";
-import type { ConsumeOptions } from "./consumer";
+import type { ConsumeOptions } from "./consume_options";
 import { type FlotillaError, isTransient } from "./errors";
 import type { PollNotice } from "./generated";
 import { startOf } from "./records";

@@ -1,7 +1,6 @@
 // Unknown options. JavaScript does not catch a misspelled one, and `autocommit: false` would leave auto-commit on.
 import type { ConnectOptions } from "./brokers";
-import type { ConsumeOptions } from "./consumer";
-import type { TopicOptions } from "./index";
+import type { ConsumeOptions } from "./consume_options";
 import type { ElectOptions, LockOptions } from "./lock";
 import type { ProcessOptions } from "./processor";
 import type { ProducerOptions } from "./producer";
@@ -10,6 +9,17 @@ import type { SourceOptions } from "./source";
 import type { TransactOptions } from "./transaction";
 import { warn } from "./waiting";
 import type { WorkOptions } from "./worker";
+
+export interface TopicOptions {
+  /** Default: the cluster's. */
+  partitions?: number;
+  /** 1, 3 or 5. Default: the cluster's. */
+  replicationFactor?: number;
+  /** Keeps the newest record of each key: sets `cleanup` to `compact`, unless `config` has that entry. */
+  compacted?: boolean;
+  /** Config entries, such as `{ retention_ms: 86_400_000 }`. */
+  config?: { readonly [name: string]: string | number | bigint };
+}
 
 // The compiler checks that each list is complete.
 type Names<T> = Record<keyof T, true>;

@@ -1,6 +1,6 @@
 // Exactly-once processing: each batch's results and its offsets are committed in one transaction.
 import type { Brokers } from "./brokers";
-import type { ConsumeOptions } from "./consumer";
+import type { ConsumeOptions } from "./consume_options";
 import { invalid, isTransient } from "./errors";
 import { Member } from "./member";
 import type { ConsumedRecord } from "./records";

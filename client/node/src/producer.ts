@@ -9,7 +9,8 @@ import { randomUUID } from "node:crypto";
 import { writeSync } from "node:fs";
 import { PassThrough } from "node:stream";
 import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
-import { type Compressor, compressorOf, explicitPartitionOf, keyOf, serialize, serializeItem, throwIfTransient, within } from "./batches";
+import type { Compression, Compressor, RecordInput } from "./batches";
+import { compressorOf, explicitPartitionOf, keyOf, serialize, serializeItem, throwIfTransient, within } from "./batches";
 import { type Attempts, type Brokers, timedOut } from "./brokers";
 import { decode, methodNamed, show } from "./codec";
 import { type BrokerError, FlotillaError, fromBroker, invalid, isTransient } from "./errors";
@@ -30,27 +31,9 @@ export interface ProducerOptions {
   /** How long after `send` a record fails, milliseconds. Also the longest that `flush` and `close` take. Default: 120,000. */
   deliveryTimeoutMs?: number;
   /** Of each batch. "zstd" needs Node 22.15 or later. Default: "none". */
-  compression?: "none" | "lz4" | "zstd";
+  compression?: Compression;
   /** A lock to write under. The records of earlier holders fail with LOCK_FENCED once the producer is `ready`. */
   fence?: { readonly name: string; readonly token: bigint };
-}
-
-/** Headers in their order, or as an object. */
-export type HeadersInput =
-  | readonly { readonly key: string; readonly value: string | Uint8Array | null; readonly valueIsNull?: boolean }[]
-  | { readonly [key: string]: string | Uint8Array | null };
-
-/** What to write. Text becomes UTF-8. A record that was consumed can be sent as it is; its partition and offset are ignored. */
-export interface RecordInput {
-  /** Records with the same key keep their order. Default: none. */
-  key?: string | Uint8Array | null;
-  /** null is a tombstone: it deletes the key in a compacted topic. */
-  value: string | Uint8Array | null;
-  headers?: HeadersInput;
-  /** Default: by the key. Ignored in a record that also has an `offset`, as a consumed one does. */
-  partition?: number | null;
-  /** When it happened, milliseconds since 1970. Default: when it is appended. */
-  timestampMs?: bigint | number | Date | null;
 }
 
 /** Where a record is. */

@@ -1,11 +1,10 @@
 // Transactions: the buffered records of one, and atomic writes.
 import { randomUUID } from "node:crypto";
-import { explicitPartitionOf, keyOf, serialize, serializeItem, within } from "./batches";
+import { explicitPartitionOf, keyOf, type RecordInput, serialize, serializeItem, within } from "./batches";
 import type { Brokers } from "./brokers";
 import { decode, methodNamed, show } from "./codec";
 import { FlotillaError, GeneratorError, invalid, isTransient } from "./errors";
 import type { CommitResponse } from "./generated";
-import type { RecordInput } from "./producer";
 
 export interface TransactOptions {
   /** Only one caller may use it at a time. Default: a generated one with the prefix "atomic-". */
