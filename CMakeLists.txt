@@ -227,7 +227,7 @@ if(BUILD_TESTING)
 endif()
 
 # In the order of their dependencies: storage knows no Raft, raft knows no topic and no proto.
-foreach(folder proto storage raft server client)
+foreach(folder proto storage deploy/service raft server client)
   if(EXISTS ${PROJECT_SOURCE_DIR}/${folder}/CMakeLists.txt)
     add_subdirectory(${folder})
   endif()

@@ -112,7 +112,7 @@ int AddGrants(Session& session, const AclOptions& options) {
     if (!session.json() && !session.options.quiet) done += "\n" + AclResource(grant) + " " + DescribeMatches(session, grant);
     if (std::isalnum(static_cast<unsigned char>(grant.name().back())) != 0) warnings.push_back(InsideAWordWarning(grant));
   }
-  const client::Error error = ChangeSecurity<v1::AddGrantsResponse>(session, "AddGrants", request, &warnings);
+  const client::Error error = ChangeSecurity<v1::AddGrantsResponse>(session, request, &warnings);
   return ReportChange(session, error, done, warnings);
 }
 
@@ -120,7 +120,7 @@ int RemoveGrants(Session& session, const AclOptions& options) {
   v1::RemoveGrantsRequest request;
   if (const std::string wrong = ParseGrants(options, request.mutable_grants()); !wrong.empty()) return session.FailUsage(wrong);
   request.set_subject(options.subject);
-  return ReportChange(session, ChangeSecurity(session, "RemoveGrants", request), "revoked");
+  return ReportChange(session, ChangeSecurity<v1::RemoveGrantsResponse>(session, request), "revoked");
 }
 
 // "Kafka ACL", "no such topic" for a dangling grant, both, or nothing.
@@ -135,8 +135,7 @@ int ListGrants(Session& session, const std::string& subject) {
   v1::ListGrantsRequest request;
   request.set_subject(subject);
   v1::ListGrantsResponse all;
-  if (const client::Error error = CallAllPages(session, SecurityMethod("ListGrants"), request, &all); !error.ok())
-    return session.Fail(error);
+  if (const client::Error error = CallAllPages(session, request, &all); !error.ok()) return session.Fail(error);
   if (session.json()) return session.PrintJson(all), kExitOk;
   const bool notes = std::any_of(all.subjects().begin(), all.subjects().end(), [](const auto& row) {
     return !row.dangling_grants().empty() || std::ranges::any_of(row.grants(), &v1::Grant::kafka);
@@ -164,8 +163,7 @@ int CheckAccess(Session& session, const AclOptions& options) {
     request.set_user(options.subject);
     *request.mutable_wanted() = grant;
     v1::CheckAccessResponse response;
-    if (const client::Error error = session.Call(SecurityMethod("CheckAccess"), request, &response); !error.ok())
-      return session.Fail(error);
+    if (const client::Error error = session.Call(request, &response); !error.ok()) return session.Fail(error);
     session.out() << (session.json() ? ToJson(response, false) : response.explanation()) << "\n";
     allowed &= response.allowed();
   }

@@ -24,8 +24,7 @@ struct AuthOptions {
 
 int ShowAuth(Session& session) {
   v1::GetAuthResponse auth;
-  if (const client::Error error = session.Call(SecurityMethod("GetAuth"), v1::GetAuthRequest(), &auth); !error.ok())
-    return session.Fail(error);
+  if (const client::Error error = session.Call(v1::GetAuthRequest(), &auth); !error.ok()) return session.Fail(error);
   if (session.json()) return session.PrintJson(auth), kExitOk;
   const v1::AuthSettings& settings = auth.settings();
   Table table({"FIELD", "VALUE"});
@@ -40,13 +39,12 @@ int ShowAuth(Session& session) {
 
 int SetAuthMode(Session& session, v1::AuthMode mode) {
   v1::GetAuthResponse before;
-  if (const client::Error error = session.Call(SecurityMethod("GetAuth"), v1::GetAuthRequest(), &before); !error.ok())
-    return session.Fail(error);
+  if (const client::Error error = session.Call(v1::GetAuthRequest(), &before); !error.ok()) return session.Fail(error);
   const bool opens = before.settings().mode() == v1::AUTH_MODE_ON && mode != v1::AUTH_MODE_ON;
   if (opens && !session.Confirm("After this, whoever can connect may do everything.", "everything")) return kExitUsage;
   v1::UpdateAuthRequest request;
   request.mutable_settings()->set_mode(mode);
-  if (const client::Error error = ChangeSecurity(session, "UpdateAuth", request); !error.ok()) return session.Fail(error);
+  if (const client::Error error = ChangeSecurity<v1::UpdateAuthResponse>(session, request); !error.ok()) return session.Fail(error);
   if (mode == v1::AUTH_MODE_TRIAL) session.Say("nothing is refused yet; flotilla audit shows what would be");
   return ShowAuth(session);
 }
@@ -64,12 +62,12 @@ int SetAuth(Session& session, const AuthOptions& options) {
   if (settings.ByteSizeLong() == 0)
     return session.FailUsage("nothing to change; give --token-lifetime, --audit-retention or --certificate-rule");
   request.set_force(options.force);
-  return ReportChange(session, ChangeSecurity(session, "UpdateAuth", request), "changed");
+  return ReportChange(session, ChangeSecurity<v1::UpdateAuthResponse>(session, request), "changed");
 }
 
 int WhoAmI(Session& session) {
   v1::GetIdentityResponse identity;
-  const client::Error error = session.Call("/flotilla.v1.LoginService/GetIdentity", v1::GetIdentityRequest(), &identity);
+  const client::Error error = session.Call(v1::GetIdentityRequest(), &identity);
   if (!error.ok()) return session.Fail(error);
   if (session.json()) session.PrintJson(identity);
   else session.out() << identity.user() << "\n";
@@ -98,8 +96,7 @@ int ShowAudit(Session& session, const std::string& since) {
   do {
     if (session.ShouldEnd()) return kExitInterrupted;
     v1::ListAuditEventsResponse page;
-    if (const client::Error error = session.Call(SecurityMethod("ListAuditEvents"), request, &page); !error.ok())
-      return session.Fail(error);
+    if (const client::Error error = session.Call(request, &page); !error.ok()) return session.Fail(error);
     for (const v1::AuditEvent& event : page.events()) {
       if (session.json()) {
         session.out() << ToJson(event, false) << "\n";
@@ -121,7 +118,7 @@ v1::GetTopicUsageResponse GetTopicUsage(Session& session, const std::string& top
   v1::GetTopicUsageRequest request;
   request.mutable_topic()->set_name(topic);
   v1::GetTopicUsageResponse usage;
-  const client::Error error = session.Call(SecurityMethod("GetTopicUsage"), request, &usage, {.timeout = kTopicUsageTimeout});
+  const client::Error error = session.Call(request, &usage, {.timeout = kTopicUsageTimeout});
   if (!error.ok() && error.retry() != client::Retry::kNever) session.Say("the topic's usage is unavailable: " + error.ToString());
   return usage;
 }
@@ -141,7 +138,7 @@ void PrintTopicUsage(Session& session, const v1::GetTopicUsageResponse& usage) {
 
 bool TopicsMayBeHidden(Session& session) {
   v1::GetIdentityResponse identity;
-  const client::Error error = session.Call("/flotilla.v1.LoginService/GetIdentity", v1::GetIdentityRequest(), &identity);
+  const client::Error error = session.Call(v1::GetIdentityRequest(), &identity);
   if (!error.ok() || identity.mode() != v1::AUTH_MODE_ON) return false;
   v1::CheckAccessRequest request;
   request.set_user(identity.user());
@@ -149,7 +146,7 @@ bool TopicsMayBeHidden(Session& session) {
   request.mutable_wanted()->set_kind(v1::RESOURCE_KIND_TOPIC);
   request.mutable_wanted()->set_prefix(true);
   v1::CheckAccessResponse access;
-  return !session.Call(SecurityMethod("CheckAccess"), request, &access).ok() || !access.allowed();
+  return !session.Call(request, &access).ok() || !access.allowed();
 }
 
 void AddAuthCommands(Command app, Session& session) {

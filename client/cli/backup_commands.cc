@@ -15,7 +15,7 @@
 #include "client/copy/backup/errors.h"
 #include "client/copy/backup/restore_offsets.h"
 #include "client/copy/clusters.h"
-#include "client/copy/flotilla_calls.h"
+#include "client/copy/flotilla/flotilla_calls.h"
 #include "client/text/text.h"
 
 namespace flotilla::cli {

@@ -30,7 +30,7 @@ client::Result<std::unique_ptr<copy::ObjectStore>> OpenBackupPlace(const BackupP
     }
     if (place.place.starts_with("~/"))
       return copy::InvalidBackupArgument("the shell did not expand '" + place.place + "'; write the full path");
-    if (!place.s3_endpoint.empty()) return copy::InvalidBackupArgument("--s3-endpoint needs a place such as s3://BUCKET/PREFIX");
+    if (!place.s3_endpoint.empty()) return copy::InvalidBackupArgument("--s3-endpoint needs a location such as s3://BUCKET/PREFIX");
     return copy::NewDirectoryStore(place.place);
   }
   const std::string path = place.place.substr(kS3Scheme.size());

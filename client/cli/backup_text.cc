@@ -7,7 +7,7 @@
 #include "client/cli/table.h"
 #include "client/copy/holes.h"
 #include "client/text/text.h"
-#include "storage/service/metrics.h"
+#include "deploy/service/metrics.h"
 
 namespace flotilla::cli {
 namespace {

@@ -13,10 +13,6 @@
 namespace flotilla::cli {
 namespace {
 
-constexpr char kStart[] = "/flotilla.v1.ClusterService/StartBalance";
-constexpr char kGet[] = "/flotilla.v1.ClusterService/GetBalance";
-constexpr char kCancel[] = "/flotilla.v1.ClusterService/CancelBalance";
-
 struct BalanceOptions {
   bool plan = false;
   bool apply = false;
@@ -47,7 +43,7 @@ int Watch(Session& session) {
   const int code = WatchProgress(session, "balancing continues in the background; flotilla partition moves", [&] {
     Look look;
     v1::GetBalanceResponse balance;
-    look.error = session.Call(kGet, v1::GetBalanceRequest(), &balance);
+    look.error = session.Call(v1::GetBalanceRequest(), &balance);
     if (!look.error.ok()) return look;
     last = balance;
     look.line = ProgressText(balance);
@@ -64,7 +60,7 @@ int Start(Session& session, const BalanceOptions& options) {
   v1::StartBalanceRequest request;
   request.set_validate_only(options.plan);
   v1::StartBalanceResponse response;
-  if (const client::Error error = session.Call(kStart, request, &response); !error.ok()) return session.Fail(error);
+  if (const client::Error error = session.Call(request, &response); !error.ok()) return session.Fail(error);
   if (options.apply && options.watch) return Watch(session);
   if (session.json()) return session.PrintJson(response), kExitOk;
   if (response.move_count() == 0 && response.leader_change_count() == 0) return session.Say("the cluster is already balanced"), kExitOk;
@@ -82,14 +78,14 @@ int Start(Session& session, const BalanceOptions& options) {
 int Status(Session& session, const BalanceOptions& options) {
   if (options.watch) return Watch(session);
   v1::GetBalanceResponse balance;
-  if (const client::Error error = session.Call(kGet, v1::GetBalanceRequest(), &balance); !error.ok()) return session.Fail(error);
+  if (const client::Error error = session.Call(v1::GetBalanceRequest(), &balance); !error.ok()) return session.Fail(error);
   PrintStatus(session, balance);
   return kExitOk;
 }
 
 int Cancel(Session& session, const BalanceOptions& options) {
   v1::CancelBalanceResponse response;
-  if (const client::Error error = session.Call(kCancel, v1::CancelBalanceRequest(), &response); !error.ok()) return session.Fail(error);
+  if (const client::Error error = session.Call(v1::CancelBalanceRequest(), &response); !error.ok()) return session.Fail(error);
   if (options.watch) return Watch(session);
   if (session.json()) return session.PrintJson(response), kExitOk;
   session.Say(response.metadata_version() == 0

@@ -15,9 +15,6 @@
 namespace flotilla::cli {
 namespace {
 
-constexpr char kInit[] = "/flotilla.v1.ClusterService/InitCluster";
-constexpr char kInfo[] = "/flotilla.v1.ClusterService/GetServerInfo";
-constexpr char kHealth[] = "/flotilla.v1.ClusterService/GetHealth";
 constexpr Duration kHealthEvery = std::chrono::seconds(1);
 constexpr Duration kAskAgainEvery = std::chrono::milliseconds(200);
 
@@ -31,7 +28,7 @@ client::Error Found(Session& session, const v1::InitClusterRequest& request, v1:
     if (std::exchange(told, now) != now) session.Say("waiting: " + now);
   };
   while (true) {
-    client::Error error = session.Call(kInit, request, response, {.on_retry = tell});
+    client::Error error = session.Call(request, response, {.on_retry = tell});
     const bool not_there_yet = error.code() == client::ErrorCode::kUnavailable && error.retry() == client::Retry::kSafe;
     if (error.ok() || !not_there_yet || request.validate_only() || clock.Now() >= deadline) return error;
     tell(error);
@@ -74,7 +71,7 @@ int Init(Session& session, const v1::InitClusterRequest& request) {
 
 int Info(Session& session) {
   v1::GetServerInfoResponse response;
-  if (const client::Error error = session.Call(kInfo, v1::GetServerInfoRequest(), &response); !error.ok()) {
+  if (const client::Error error = session.Call(v1::GetServerInfoRequest(), &response); !error.ok()) {
     return session.Fail(error);
   }
   if (session.json()) return session.PrintJson(response), kExitOk;
@@ -107,8 +104,9 @@ void PrintHealth(Session& session, const v1::GetHealthResponse& health) {
   const bool has_controller = health.controller_node_id() != 0;
   session.out() << (session.color() ? paint + status + "\033[0m" : status) << "  nodes "
                 << (has_controller ? std::to_string(health.nodes_alive()) : "?") << "/" << health.nodes() << "  controller "
-                << (has_controller ? std::to_string(health.controller_node_id()) : "none") << "  partitions " << health.partitions() << "  leaderless "
-                << health.partitions_leaderless() << "  under-replicated " << health.partitions_under_replicated() << "\n";
+                << (has_controller ? std::to_string(health.controller_node_id()) : "none") << "  partitions " << health.partitions()
+                << "  leaderless " << health.partitions_leaderless() << "  under-replicated " << health.partitions_under_replicated()
+                << "\n";
   for (const v1::HealthProblem& problem : health.problems()) {
     session.out() << "  " << ShortName(v1::HealthStatus_Name(problem.severity()), "HEALTH_STATUS_") << "  " << problem.kind() << "  "
                   << problem.message() << "\n";
@@ -127,7 +125,7 @@ int Health(Session& session, const HealthOptions& options) {
   const MonotonicTime deadline = clock.Now() + session.timeout();
   while (true) {
     v1::GetHealthResponse health;
-    const client::Error error = session.Call(kHealth, v1::GetHealthRequest(), &health);
+    const client::Error error = session.Call(v1::GetHealthRequest(), &health);
     const bool healthy = error.ok() && health.status() == v1::HEALTH_STATUS_OK;
     if (!error.ok() && !again) return session.Fail(error);
     if (!error.ok()) session.Say(error.ToString());

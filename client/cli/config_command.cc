@@ -25,7 +25,7 @@ int Config(Session& session, const ConfigOptions& options) {
   v1::GetConfigRequest request;
   *request.mutable_resource() = cluster;
   v1::GetConfigResponse response;
-  const client::Error error = session.Call("/flotilla.v1.AdminService/GetConfig", request, &response);
+  const client::Error error = session.Call(request, &response);
   if (!error.ok()) return session.Fail(error);
   if (session.json()) return session.PrintJson(response), kExitOk;
   PrintConfig(session, response.entries());

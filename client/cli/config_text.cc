@@ -10,14 +10,12 @@
 namespace flotilla::cli {
 namespace {
 
-constexpr const char* kUpdateConfig = "/flotilla.v1.AdminService/UpdateConfig";
-
 // Says what a change of retention or cleanup does to the records, and asks where that is due. kExitOk: go on.
 int ConfirmConfigChange(Session& session, v1::UpdateConfigRequest request, std::vector<std::string>* deletions) {
   const bool dry_run = request.validate_only();
   request.set_validate_only(true);
   v1::UpdateConfigResponse preview;
-  if (const client::Error error = session.Call(kUpdateConfig, request, &preview); !error.ok()) return session.Fail(error);
+  if (const client::Error error = session.Call(request, &preview); !error.ok()) return session.Fail(error);
   *deletions = PreviewDeletions(session, request, preview);
   if (session.interrupted()) return kExitInterrupted;
   std::vector<std::string> sentences(preview.consequences().begin(), preview.consequences().end());
@@ -91,9 +89,8 @@ int AlterConfig(Session& session, const v1::ConfigResource& resource, const Conf
   if (previewed) {
     if (const int code = ConfirmConfigChange(session, request, &deletions); code != kExitOk) return code;
   }
-  request.set_request_id(client::NewRequestId());
   v1::UpdateConfigResponse response;
-  const client::Error error = session.Call(kUpdateConfig, request, &response);
+  const client::Error error = session.Call(request, &response);
   if (!error.ok()) return session.Fail(error);
   for (const std::string& sentence : deletions) response.add_consequences(sentence);
   if (session.json()) return session.PrintJson(response), kExitOk;

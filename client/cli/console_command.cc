@@ -34,7 +34,7 @@ void RequestLinkOnEnter(std::istream& in, LocalConsole& console) {
 int ServeConsole(Session& session, const ConsoleOptions& options) {
   // A wrong address or password is reported here rather than in the browser.
   v1::GetServerInfoResponse info;
-  const client::Error error = session.Call("/flotilla.v1.ClusterService/GetServerInfo", v1::GetServerInfoRequest(), &info);
+  const client::Error error = session.Call(v1::GetServerInfoRequest(), &info);
   if (!error.ok()) return session.Fail(error);
 
   FLAGS_minloglevel = google::GLOG_ERROR;  // the browser shows failed requests

@@ -13,8 +13,6 @@
 
 namespace flotilla::cli {
 
-inline std::string CoordinationMethod(const char* name) { return std::string("/flotilla.v1.CoordinationService/") + name; }
-
 // A path, whose first "/" may be left out.
 inline Option AddPathArgument(Command command, const std::string& name, std::string& path, const std::string& help) {
   return command.AddOption(name, path, help).Transform(client::AsPath);

@@ -48,7 +48,7 @@ client::Result<client::ClientOptions> ClusterOptions(Session& session, const std
 
 bool WarnIfAccessIsOpen(Session& session, client::Client& destination) {
   v1::GetIdentityResponse identity;
-  const client::Error error = destination.Call("/flotilla.v1.LoginService/GetIdentity", v1::GetIdentityRequest(), &identity);
+  const client::Error error = destination.Call(v1::GetIdentityRequest(), &identity);
   if (!error.ok()) return error.retry() == client::Retry::kNever;
   if (identity.mode() != v1::AUTH_MODE_ON) {
     session.Say(

@@ -43,7 +43,7 @@ int ListGroups(Session& session, const GroupOptions& options) {
   request.set_name_prefix(options.prefix);
   request.set_with_lag(options.lag);
   v1::ListGroupsResponse response;
-  if (client::Error error = CallAllPages(session, GroupMethod("ListGroups"), request, &response); !error.ok()) return session.Fail(error);
+  if (client::Error error = CallAllPages(session, request, &response); !error.ok()) return session.Fail(error);
   if (session.json()) return session.PrintJson(response), kExitOk;
   std::vector<std::string> header = {"GROUP", "MEMBERS", "PARTITIONS", "TYPE", "STATE", "PROTOCOL-TYPE"};
   if (options.lag) header.insert(header.end(), {"LAG", "BEHIND", "TOPICS"});
@@ -100,8 +100,7 @@ std::string PendingTransactionText(Session& session, int64_t id) {
   v1::GetTransactionRequest request;
   request.set_transaction_id(id);
   v1::GetTransactionResponse response;
-  const client::Error error =
-      session.Call("/flotilla.v1.TransactionService/GetTransaction", request, &response, {.timeout = std::chrono::seconds(2)});
+  const client::Error error = session.Call(request, &response, {.timeout = std::chrono::seconds(2)});
   if (!error.ok()) return "transaction " + std::to_string(id);
   const v1::TransactionDescription& found = response.transaction();
   v1::OpenTransaction open;
@@ -207,7 +206,7 @@ int ShowGroup(Session& session, const GroupOptions& options, void (*print)(Sessi
   request.set_group(options.group);
   request.set_with_lag(true);
   v1::GetGroupResponse group;
-  if (client::Error error = session.Call(GroupMethod("GetGroup"), request, &group); !error.ok()) return session.Fail(error);
+  if (client::Error error = session.Call(request, &group); !error.ok()) return session.Fail(error);
   if (session.json()) return session.PrintJson(group), kExitOk;
   print(session, group);
   return kExitOk;
@@ -229,7 +228,7 @@ int DeleteOffsets(Session& session, const GroupOptions& options) {
     request.mutable_topic()->set_name(options.topic);
   }
   v1::DeleteOffsetsResponse response;
-  if (client::Error error = session.Call(GroupMethod("DeleteOffsets"), request, &response); !error.ok()) return session.Fail(error);
+  if (client::Error error = session.Call(request, &response); !error.ok()) return session.Fail(error);
   if (session.json()) return session.PrintJson(response), kExitOk;
   if (response.offsets().empty()) return session.Say("group " + options.group + " has no committed offset in " + options.topic), kExitOk;
   Table table({"PARTITION", "OFFSET"});
@@ -246,7 +245,7 @@ int DeleteGroup(Session& session, const GroupOptions& options) {
   request.set_group(options.group);
   request.set_force(options.force);
   v1::DeleteGroupResponse response;
-  if (client::Error error = session.Call(GroupMethod("DeleteGroup"), request, &response); !error.ok()) return session.Fail(error);
+  if (client::Error error = session.Call(request, &response); !error.ok()) return session.Fail(error);
   if (session.json()) return session.PrintJson(response), kExitOk;
   session.Say("deleted " + options.group);
   return kExitOk;

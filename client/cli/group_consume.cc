@@ -24,7 +24,7 @@ void WarnIfStartIsIgnored(Session& session, const GroupConsumeOptions& options) 
   request.set_group(options.group);
   v1::GetGroupResponse group;
   // An error is ignored here: joining the group reports it.
-  if (!session.Call("/flotilla.v1.GroupService/GetGroup", request, &group, {.timeout = kOffsetsCheckTimeout}).ok()) return;
+  if (!session.Call(request, &group, {.timeout = kOffsetsCheckTimeout}).ok()) return;
   const auto is_committed = [&](const v1::GroupPartition& one) { return one.topic().name() == options.topic && one.has_offset(); };
   if (std::none_of(group.partitions().begin(), group.partitions().end(), is_committed)) return;
   session.Say("warning: " + options.start_option + " is ignored where group " + options.group +
@@ -37,7 +37,7 @@ std::string WhyNothingIsAssigned(Session& session, const GroupConsumeOptions& op
   v1::GetGroupRequest request;
   request.set_group(options.group);
   v1::GetGroupResponse group;
-  if (!session.Call("/flotilla.v1.GroupService/GetGroup", request, &group, {.timeout = kOffsetsCheckTimeout}).ok()) {
+  if (!session.Call(request, &group, {.timeout = kOffsetsCheckTimeout}).ok()) {
     return others + " may have them all, or a transaction may have pending offsets";
   }
   for (const v1::GroupPartition& partition : group.partitions()) {

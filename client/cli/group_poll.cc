@@ -61,7 +61,7 @@ class PollingMember {
       const uint64_t left = options_.count ? *options_.count - output_.records_read() : kGroupRecordsPerPoll;
       request_.set_max_records(static_cast<int32_t>(std::min<uint64_t>(left, kGroupRecordsPerPoll)));
       v1::PollResponse answer;
-      if (client::Error error = session_.Call("/flotilla.v1.GroupService/Poll", request_, &answer); !error.ok()) return error;
+      if (client::Error error = session_.Call(request_, &answer); !error.ok()) return error;
       if (client::Error error = Deliver(answer); !error.ok()) return error;
       if (!options_.until_end) continue;
       const auto before_end = [this](const v1::PolledRecord& record) {
@@ -83,7 +83,7 @@ class PollingMember {
     request.set_member(request_.member());
     request.set_done(request_.done());
     v1::LeaveGroupResponse response;
-    return session_.Call("/flotilla.v1.GroupService/LeaveGroup", request, &response);
+    return session_.Call(request, &response);
   }
 
  private:
@@ -120,7 +120,7 @@ class PollingMember {
     request.set_group(options_.group);
     request.set_member(request_.member());
     v1::HeartbeatResponse response;
-    const client::Error error = session_.Call("/flotilla.v1.GroupService/Heartbeat", request, &response, {.timeout = kGroupHeartbeatEvery});
+    const client::Error error = session_.Call(request, &response, {.timeout = kGroupHeartbeatEvery});
     return error.retry() == client::Retry::kNever && error.code() != client::ErrorCode::kNotFound ? error : client::Error();
   }
 
@@ -135,7 +135,7 @@ class PollingMember {
         item.set_partition(partition);
       }
       v1::ListOffsetsResponse response;
-      if (client::Error error = session_.Call("/flotilla.v1.ConsumeService/ListOffsets", request, &response); !error.ok()) return error;
+      if (client::Error error = session_.Call(request, &response); !error.ok()) return error;
       for (const v1::ListOffsetsResult& result : response.results()) {
         if (result.has_error()) return client::Error::From(result.error());
         ends_[result.offsets().partition()] = result.offsets();
@@ -149,7 +149,7 @@ class PollingMember {
     v1::GetGroupRequest request;
     request.set_group(options_.group);
     v1::GetGroupResponse group;
-    if (client::Error error = session_.Call("/flotilla.v1.GroupService/GetGroup", request, &group); !error.ok()) return error;
+    if (client::Error error = session_.Call(request, &group); !error.ok()) return error;
     bool has_partitions = false;
     bool behind = false;
     for (const v1::GroupPartition& partition : group.partitions()) {

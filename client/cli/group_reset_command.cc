@@ -74,7 +74,7 @@ client::Result<v1::ResetOffsetsResponse> ResetTo(Session& session, const ResetOp
     request.mutable_topic()->set_name(options.topic);
   }
   v1::ResetOffsetsResponse response;
-  if (client::Error error = session.Call(GroupMethod("ResetOffsets"), request, &response); !error.ok()) return error;
+  if (client::Error error = session.Call(request, &response); !error.ok()) return error;
   return response;
 }
 
@@ -109,7 +109,7 @@ client::Result<v1::ResetOffsetsResponse> CreateGroupAt(Session& session, const R
     const bool full = request.offsets_size() == kOffsetsPerCommit || changes.changes_size() == static_cast<int>(offsets.size());
     if (!full || options.dry_run) continue;
     v1::CommitOffsetsResponse response;
-    if (client::Error error = session.Call(GroupMethod("CommitOffsets"), request, &response); !error.ok()) return error;
+    if (client::Error error = session.Call(request, &response); !error.ok()) return error;
     request.clear_offsets();
   }
   return changes;
@@ -132,10 +132,10 @@ client::Result<v1::ResetOffsetsResponse> ResetToGroup(Session& session, const Re
     request.add_partitions(committed.partition());
     request.mutable_position()->set_offset(committed.offset());
     v1::ResetOffsetsResponse response;
-    client::Error error = session.Call(GroupMethod("ResetOffsets"), request, &response);
+    client::Error error = session.Call(request, &response);
     if (error.reason() == "OFFSET_OUT_OF_RANGE") {  // trimmed: the other group also resumes at the log start offset
       request.mutable_position()->set_point(v1::START_POINT_EARLIEST);
-      error = session.Call(GroupMethod("ResetOffsets"), request, &response);
+      error = session.Call(request, &response);
     }
     if (!error.ok()) {
       return error.Prefixed(std::to_string(all.changes_size()) + " of " + std::to_string(offsets.size()) + " partitions were reset");

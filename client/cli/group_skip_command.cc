@@ -151,7 +151,7 @@ int SkipRecord(Session& session, const SkipOptions& options) {
   request.set_force(true);
   request.set_validate_only(options.dry_run);
   v1::ResetOffsetsResponse response;
-  if (client::Error error = session.Call(GroupMethod("ResetOffsets"), request, &response); !error.ok()) {
+  if (client::Error error = session.Call(request, &response); !error.ok()) {
     return session.Fail(WithLeaderlessPartitions(session, error, partition->topic().name()));
   }
   if (session.json()) return session.PrintJson(response), kExitOk;

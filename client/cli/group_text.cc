@@ -8,8 +8,6 @@
 
 namespace flotilla::cli {
 
-std::string GroupMethod(const char* name) { return std::string("/flotilla.v1.GroupService/") + name; }
-
 std::string NameText(std::string_view name) {
   constexpr std::string_view kHexDigits = "0123456789abcdef";
   // U+0080 to U+009F are control characters, and U+00A0 is a space.
@@ -55,7 +53,7 @@ client::Result<v1::GetGroupResponse> GetGroup(Session& session, const std::strin
   v1::GetGroupRequest request;
   request.set_group(group);
   v1::GetGroupResponse response;
-  if (client::Error error = session.Call(GroupMethod("GetGroup"), request, &response); !error.ok()) return error;
+  if (client::Error error = session.Call(request, &response); !error.ok()) return error;
   return response;
 }
 

@@ -9,8 +9,6 @@
 
 namespace flotilla::cli {
 
-// "/flotilla.v1.GroupService/Poll" for "Poll".
-std::string GroupMethod(const char* name);
 // A name that a client chose, as one word for a table: spaces, backslashes and control characters are written as \xHH.
 std::string NameText(std::string_view name);
 // "classic", "preparing-rebalance"; empty if the broker did not report it.

@@ -18,8 +18,7 @@ constexpr int kInspectedPartitionsMax = 1000;  // the largest page
 
 void ReportHealthProblems(Session& session) {
   v1::GetHealthResponse health;
-  const client::Error error =
-      session.Call("/flotilla.v1.ClusterService/GetHealth", v1::GetHealthRequest(), &health, {.timeout = kHealthTimeout});
+  const client::Error error = session.Call(v1::GetHealthRequest(), &health, {.timeout = kHealthTimeout});
   if (!error.ok()) return;
   int reported = 0;
   for (const v1::HealthProblem& problem : health.problems()) {
@@ -44,7 +43,7 @@ client::Error WithLeaderlessPartitions(Session& session, const client::Error& er
   request.set_filter(v1::PARTITION_FILTER_LEADERLESS);
   request.set_page_size(kHealthProblemsMax);
   v1::ListPartitionsResponse leaderless;
-  const client::Error failure = session.Call("/flotilla.v1.AdminService/ListPartitions", request, &leaderless, {.timeout = kHealthTimeout});
+  const client::Error failure = session.Call(request, &leaderless, {.timeout = kHealthTimeout});
   if (!failure.ok() || leaderless.partitions().empty()) return error;
   std::string names;
   for (const v1::PartitionDetails& details : leaderless.partitions()) {
@@ -60,7 +59,7 @@ client::Error WithOpenTransaction(Session& session, const client::Error& timeout
   request.mutable_topic()->set_name(topic);
   request.set_page_size(kInspectedPartitionsMax);
   v1::ListPartitionsResponse listed;
-  if (!session.Call("/flotilla.v1.AdminService/ListPartitions", request, &listed, {.timeout = kHealthTimeout}).ok()) return timeout;
+  if (!session.Call(request, &listed, {.timeout = kHealthTimeout}).ok()) return timeout;
   for (const v1::PartitionDetails& details : listed.partitions()) {
     const int32_t number = details.partition().partition();
     const bool is_read = partitions.empty() || std::find(partitions.begin(), partitions.end(), number) != partitions.end();

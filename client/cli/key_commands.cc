@@ -57,7 +57,7 @@ int GetKey(Session& session, const KeyOptions& options) {
   request.set_stale_ok(options.stale_ok);
   if (options.partition) request.set_partition(*options.partition);
   v1::LookupResponse response;
-  if (client::Error error = session.Call("/flotilla.v1.ConsumeService/Lookup", request, &response); !error.ok()) return session.Fail(error);
+  if (client::Error error = session.Call(request, &response); !error.ok()) return session.Fail(error);
   if (response.results().empty()) {
     return session.Fail(client::Error(client::ErrorCode::kInternal, "INTERNAL", client::Retry::kSafe, "the answer has no result"));
   }
@@ -86,7 +86,7 @@ int ScanKeys(Session& session, const KeyOptions& options) {
   while (left > 0 && !session.ShouldEnd()) {
     request.set_page_size(static_cast<int32_t>(std::min<uint64_t>(left, kScanPage)));
     v1::ScanResponse response;
-    if (client::Error error = session.Call("/flotilla.v1.ConsumeService/Scan", request, &response); !error.ok()) return session.Fail(error);
+    if (client::Error error = session.Call(request, &response); !error.ok()) return session.Fail(error);
     for (const v1::StoredRecord& record : response.records()) {
       if (const client::Error error = CheckStoredPartition(options, record); !error.ok()) return session.Fail(error);
       PrintStored(session, options, *format, record);

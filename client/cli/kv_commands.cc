@@ -49,7 +49,7 @@ int KvGet(Session& session, const KvOptions& options) {
   request.set_key(options.path);
   request.set_stale_ok(options.stale);
   v1::GetResponse response;
-  if (const client::Error error = session.Call(CoordinationMethod("Get"), request, &response); !error.ok()) return session.Fail(error);
+  if (const client::Error error = session.Call(request, &response); !error.ok()) return session.Fail(error);
   if (!response.has_entry()) return FailNoSuchKey(session, options.path);
   const std::string text = session.json() ? KvJson(response.entry()).dump() : response.entry().value();
   // The value is printed unchanged, except that text gets a final line feed if it has none.
@@ -61,7 +61,6 @@ template <typename Request>
 Request KvWriteOf(const KvOptions& options) {
   Request request;
   request.set_key(options.path);
-  request.set_request_id(client::NewRequestId());
   if (options.if_revision || options.if_absent) request.set_expected_revision(options.if_revision.value_or(0));
   if (options.fence) {
     request.mutable_fence()->set_name(options.fence->name);
@@ -90,13 +89,13 @@ int KvPut(Session& session, const KvOptions& options) {
     if (value.size() > kKvValueBytesMax) return session.FailUsage("the standard input has more than 65536 bytes, the limit of a value");
   }
   v1::PutResponse response;
-  if (const client::Error error = session.Call(CoordinationMethod("Put"), request, &response); !error.ok()) return session.Fail(error);
+  if (const client::Error error = session.Call(request, &response); !error.ok()) return session.Fail(error);
   return ReportKvWrite(session, "put", options.path, response.revision());
 }
 
 int KvDelete(Session& session, const KvOptions& options) {
   v1::DeleteResponse response;
-  const client::Error error = session.Call(CoordinationMethod("Delete"), KvWriteOf<v1::DeleteRequest>(options), &response);
+  const client::Error error = session.Call(KvWriteOf<v1::DeleteRequest>(options), &response);
   if (!error.ok()) return session.Fail(error);
   return response.deleted() ? ReportKvWrite(session, "deleted", options.path, response.revision()) : FailNoSuchKey(session, options.path);
 }
@@ -106,8 +105,7 @@ int KvList(Session& session, const KvOptions& options) {
   request.set_prefix(options.path);
   request.set_stale_ok(options.stale);
   v1::RangeResponse all;
-  if (const client::Error error = CallAllPages(session, CoordinationMethod("Range"), request, &all); !error.ok())
-    return session.Fail(error);
+  if (const client::Error error = CallAllPages(session, request, &all); !error.ok()) return session.Fail(error);
   if (session.json()) {
     nlohmann::ordered_json object = {{"entries", nlohmann::ordered_json::array()}};
     for (const v1::KeyValue& entry : all.entries()) object["entries"].push_back(KvJson(entry));
@@ -125,7 +123,7 @@ int KvList(Session& session, const KvOptions& options) {
 
 int KvRoots(Session& session) {
   v1::ListRootsResponse all;
-  const client::Error error = CallAllPages(session, CoordinationMethod("ListRoots"), v1::ListRootsRequest(), &all);
+  const client::Error error = CallAllPages(session, v1::ListRootsRequest(), &all);
   if (!error.ok()) return session.Fail(error);
   if (session.json()) return session.PrintJson(all), kExitOk;
   Table table({"ROOT"});

@@ -104,8 +104,7 @@ int ListLocks(Session& session, const LockCommandOptions& line) {
   v1::ListLocksRequest request;
   request.set_prefix(line.lock.name);
   v1::ListLocksResponse all;
-  if (const client::Error error = CallAllPages(session, CoordinationMethod("ListLocks"), request, &all); !error.ok())
-    return session.Fail(error);
+  if (const client::Error error = CallAllPages(session, request, &all); !error.ok()) return session.Fail(error);
   if (session.json()) {
     session.PrintJson(all);
     return kExitOk;
@@ -126,7 +125,7 @@ client::Result<v1::DescribeLockResponse> GetLockState(Session& session, const st
   v1::DescribeLockRequest request;
   request.set_name(name);
   v1::DescribeLockResponse response;
-  if (client::Error error = session.Call(CoordinationMethod("DescribeLock"), request, &response); !error.ok()) return error;
+  if (client::Error error = session.Call(request, &response); !error.ok()) return error;
   return response;
 }
 
@@ -171,7 +170,7 @@ int ReleaseLock(Session& session, const LockCommandOptions& line) {
   request.set_name(line.lock.name);
   request.set_at_once(line.now);
   v1::ForceUnlockResponse response;
-  const client::Error error = session.Call(CoordinationMethod("ForceUnlock"), request, &response, {.idempotent = false});
+  const client::Error error = session.Call(request, &response);
   if (!error.ok()) return session.Fail(error);
   if (response.holders().empty()) {
     return session.Fail(client::Error(client::ErrorCode::kNotFound, "LOCK_NOT_HELD", client::Retry::kNever,

@@ -12,7 +12,7 @@
 #include "client/cli/program.h"
 #include "client/cli/secrets.h"
 #include "client/cli/signals.h"
-#include "storage/service/grpc_tuning.h"
+#include "deploy/service/grpc_tuning.h"
 
 namespace {
 

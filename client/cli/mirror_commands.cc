@@ -23,8 +23,8 @@
 #include "client/copy/mirror/status.h"
 #include "client/copy/patterns.h"
 #include "client/text/text.h"
-#include "server/http/http_server.h"
-#include "storage/service/address.h"
+#include "deploy/service/address.h"
+#include "deploy/service/http/http_server.h"
 
 namespace flotilla::cli {
 namespace {

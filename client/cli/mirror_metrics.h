@@ -4,7 +4,7 @@
 #include <mutex>
 
 #include "client/copy/mirror/mirror.h"
-#include "storage/service/metrics.h"
+#include "deploy/service/metrics.h"
 
 namespace flotilla::cli {
 

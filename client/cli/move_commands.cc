@@ -25,8 +25,6 @@ struct MoveOptions {
   bool dry_run = false;
 };
 
-std::string MoveMethod(const char* name) { return std::string("/flotilla.v1.AdminService/") + name; }
-
 std::string StageText(const v1::Move& move) { return ShortName(v1::MoveStage_Name(move.stage()), "MOVE_STAGE_"); }
 
 void PrintMoves(Session& session, const std::vector<const v1::Move*>& moves) {
@@ -62,7 +60,7 @@ std::string ProgressText(const v1::Move& move) {
 client::Error ListAll(Session& session, int32_t node, v1::ListMovesResponse* moves) {
   v1::ListMovesRequest request;
   request.set_node_id(node);
-  return CallAllPages(session, MoveMethod("ListMoves"), request, moves);
+  return CallAllPages(session, request, moves);
 }
 
 // The nodes that shall have a replica, as of the decision or later; whoever answers may not have heard of it before.
@@ -71,7 +69,7 @@ client::Error ListReplicas(Session& session, const v1::PartitionRef& ref, int64_
   *request.add_topics() = ref.topic();
   request.set_min_version(version);
   v1::GetMetadataResponse response;
-  if (client::Error error = session.Call("/flotilla.v1.ClusterService/GetMetadata", request, &response); !error.ok()) return error;
+  if (client::Error error = session.Call(request, &response); !error.ok()) return error;
   for (const v1::TopicMetadata& topic : response.topics()) {
     for (const v1::Partition& partition : topic.partitions()) {
       if (partition.partition() != ref.partition()) continue;
@@ -117,14 +115,13 @@ int Watch(Session& session, const v1::Move& begun, int64_t version) {
 }
 
 template <typename Request, typename Response>
-int Change(Session& session, const MoveOptions& options, const char* method, Request request) {
+int Change(Session& session, const MoveOptions& options, Request request) {
   const std::optional<v1::PartitionRef> ref = ParsePartition(options.partition);
   if (!ref) return session.FailUsage("'" + options.partition + "' is not a partition; write TOPIC/NUMBER");
   *request.mutable_partition() = *ref;
   request.set_validate_only(options.dry_run);
-  request.set_request_id(client::NewRequestId());
   Response response;
-  if (client::Error error = session.Call(MoveMethod(method), request, &response); !error.ok()) return session.Fail(error);
+  if (client::Error error = session.Call(request, &response); !error.ok()) return session.Fail(error);
   if (options.watch && !options.dry_run) return Watch(session, response.move(), response.metadata_version());
   if (session.json()) return session.PrintJson(response), kExitOk;
   if (options.dry_run) session.Say("nothing was changed; this would be done");
@@ -133,12 +130,12 @@ int Change(Session& session, const MoveOptions& options, const char* method, Req
 }
 
 int Move(Session& session, const MoveOptions& options) {
-  if (options.cancel) return Change<v1::CancelMoveRequest, v1::CancelMoveResponse>(session, options, "CancelMove", {});
+  if (options.cancel) return Change<v1::CancelMoveRequest, v1::CancelMoveResponse>(session, options, {});
   if (options.from == 0) return session.FailUsage("--from is missing: the node whose replica moves; or --cancel");
   v1::MovePartitionRequest request;
   request.set_from_node_id(options.from);
   request.set_to_node_id(options.to);
-  return Change<v1::MovePartitionRequest, v1::MovePartitionResponse>(session, options, "MovePartition", request);
+  return Change<v1::MovePartitionRequest, v1::MovePartitionResponse>(session, options, request);
 }
 
 int Rebuild(Session& session, const MoveOptions& options) {
@@ -149,7 +146,7 @@ int Rebuild(Session& session, const MoveOptions& options) {
   if (!agreed) return kExitUsage;
   v1::RebuildReplicaRequest request;
   request.set_node_id(options.node);
-  return Change<v1::RebuildReplicaRequest, v1::RebuildReplicaResponse>(session, options, "RebuildReplica", request);
+  return Change<v1::RebuildReplicaRequest, v1::RebuildReplicaResponse>(session, options, request);
 }
 
 int WatchAll(Session& session, const MoveOptions& options) {

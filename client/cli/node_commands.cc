@@ -22,11 +22,9 @@ struct NodeOptions {
   bool wait = false;
 };
 
-std::string NodeMethod(const char* name) { return std::string("/flotilla.v1.ClusterService/") + name; }
-
 int List(Session& session) {
   v1::ListNodesResponse response;
-  const client::Error error = CallAllPages(session, NodeMethod("ListNodes"), v1::ListNodesRequest(), &response);
+  const client::Error error = CallAllPages(session, v1::ListNodesRequest(), &response);
   if (!error.ok()) return session.Fail(error);
   if (session.json()) return session.PrintJson(response), kExitOk;
   PrintNodes(session, response.nodes());
@@ -36,7 +34,7 @@ int List(Session& session) {
 client::Error Get(Session& session, int32_t node, v1::GetNodeResponse* response) {
   v1::GetNodeRequest request;
   request.set_node_id(node);
-  return session.Call(NodeMethod("GetNode"), request, response);
+  return session.Call(request, response);
 }
 
 int Describe(Session& session, const NodeOptions& options) {
@@ -80,12 +78,12 @@ int Watch(Session& session, const NodeOptions& options) {
 }
 
 template <typename Request, typename Response>
-int ChangeMode(Session& session, const NodeOptions& options, const char* method, const std::string& done, const std::string& would) {
+int ChangeMode(Session& session, const NodeOptions& options, const std::string& done, const std::string& would) {
   Request request;
   request.set_node_id(options.node);
   request.set_validate_only(options.dry_run);
   Response response;
-  if (const client::Error error = session.Call(NodeMethod(method), request, &response); !error.ok()) return session.Fail(error);
+  if (const client::Error error = session.Call(request, &response); !error.ok()) return session.Fail(error);
   if (options.watch && !options.dry_run) return Watch(session, options);
   if (session.json()) return session.PrintJson(response), kExitOk;
   session.Say(NameOf(options) + " " + (options.dry_run ? would : done));
@@ -96,17 +94,15 @@ int ChangeMode(Session& session, const NodeOptions& options, const char* method,
 }
 
 int Drain(Session& session, const NodeOptions& options) {
-  return ChangeMode<v1::DrainNodeRequest, v1::DrainNodeResponse>(session, options, "DrainNode", "is being drained", "could be drained");
+  return ChangeMode<v1::DrainNodeRequest, v1::DrainNodeResponse>(session, options, "is being drained", "could be drained");
 }
 
 int Undrain(Session& session, const NodeOptions& options) {
-  return ChangeMode<v1::UndrainNodeRequest, v1::UndrainNodeResponse>(session, options, "UndrainNode", "is in use",
-                                                                     "could be put back into use");
+  return ChangeMode<v1::UndrainNodeRequest, v1::UndrainNodeResponse>(session, options, "is in use", "could be put back into use");
 }
 
 int Recommission(Session& session, const NodeOptions& options) {
-  return ChangeMode<v1::RecommissionNodeRequest, v1::RecommissionNodeResponse>(session, options, "RecommissionNode", "is in use",
-                                                                               "could be put back into use");
+  return ChangeMode<v1::RecommissionNodeRequest, v1::RecommissionNodeResponse>(session, options, "is in use", "could be put back into use");
 }
 
 // What is said before a node goes for good. False: it does not go; then `code` says how the program ends.
@@ -128,8 +124,7 @@ int Decommission(Session& session, const NodeOptions& options) {
   int code = kExitOk;
   if (!ConfirmGone(session, options, &code)) return code;
   return ChangeMode<v1::DecommissionNodeRequest, v1::DecommissionNodeResponse>(
-      session, options, "DecommissionNode", "is being decommissioned; it is removed automatically when it has no replicas left",
-      "could be decommissioned");
+      session, options, "is being decommissioned; it is removed automatically when it has no replicas left", "could be decommissioned");
 }
 
 int Remove(Session& session, const NodeOptions& options) {
@@ -139,7 +134,7 @@ int Remove(Session& session, const NodeOptions& options) {
   request.set_node_id(options.node);
   request.set_validate_only(options.dry_run);
   v1::RemoveNodeResponse response;
-  if (const client::Error error = session.Call(NodeMethod("RemoveNode"), request, &response); !error.ok()) return session.Fail(error);
+  if (const client::Error error = session.Call(request, &response); !error.ok()) return session.Fail(error);
   if (!response.removed() && options.watch && !options.dry_run) return Watch(session, options);
   if (session.json()) return session.PrintJson(response), kExitOk;
   if (options.dry_run) {
@@ -172,7 +167,7 @@ int SafeToStop(Session& session, const NodeOptions& options) {
   request.set_node_id(options.node);
   while (true) {
     v1::CheckSafeToStopResponse response;
-    const client::Error error = session.Call(NodeMethod("CheckSafeToStop"), request, &response);
+    const client::Error error = session.Call(request, &response);
     const bool again = options.wait && clock.Now() < deadline;
     if (!error.ok() && (!again || error.code() == client::ErrorCode::kNotFound)) return session.Fail(error);
     if (error.ok() && (response.safe() || !again)) {

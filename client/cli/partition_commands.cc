@@ -15,9 +15,6 @@
 namespace flotilla::cli {
 namespace {
 
-constexpr char kListPartitions[] = "/flotilla.v1.AdminService/ListPartitions";
-constexpr char kTransfer[] = "/flotilla.v1.ClusterService/TransferLeadership";
-
 struct ListOptions {
   std::string topic;
   int32_t node = 0;
@@ -32,7 +29,7 @@ int List(Session& session, const ListOptions& options) {
   if (options.under_replicated) request.set_filter(v1::PARTITION_FILTER_UNDER_REPLICATED);
   if (options.leaderless) request.set_filter(v1::PARTITION_FILTER_LEADERLESS);
   v1::ListPartitionsResponse response;
-  if (client::Error error = CallAllPages(session, kListPartitions, request, &response); !error.ok()) return session.Fail(error);
+  if (client::Error error = CallAllPages(session, request, &response); !error.ok()) return session.Fail(error);
   if (session.json()) return session.PrintJson(response), kExitOk;
   Table table({"TOPIC", "PARTITION", "LEADER", "EPOCH", "REPLICAS", "START", "END", "SIZE"});
   for (const v1::PartitionDetails& details : response.partitions()) {
@@ -67,7 +64,7 @@ int Transfer(Session& session, const TransferOptions& options) {
   request.set_to_node_id(options.to);
   request.set_validate_only(options.dry_run);
   v1::TransferLeadershipResponse response;
-  if (client::Error error = session.Call(kTransfer, request, &response); !error.ok()) return session.Fail(error);
+  if (client::Error error = session.Call(request, &response); !error.ok()) return session.Fail(error);
   if (session.json()) return session.PrintJson(response), kExitOk;
   if (options.dry_run) session.Say("nothing was changed");
   Table table({"TOPIC", "PARTITION", "LEADER", "EPOCH"});

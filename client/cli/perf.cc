@@ -171,9 +171,8 @@ client::Error EnsureTopic(Session& session, const PerfOptions& options) {
   request.mutable_topic()->set_name(options.topic);
   request.set_partition_count(*options.partitions);
   if (options.replicas) request.set_replication_factor(*options.replicas);
-  request.set_request_id(client::NewRequestId());
   v1::CreateTopicResponse response;
-  client::Error error = session.Call("/flotilla.v1.AdminService/CreateTopic", request, &response);
+  client::Error error = session.Call(request, &response);
   return error.reason() == "TOPIC_EXISTS" ? client::Error() : error;
 }
 

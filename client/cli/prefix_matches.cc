@@ -26,37 +26,37 @@ class PrefixMatches {
   client::Error AddTopics() {
     v1::ListTopicsRequest request;
     request.set_name_prefix(prefix_);
-    return AddPages<v1::ListTopicsResponse>("/flotilla.v1.AdminService/ListTopics", request);
+    return AddPages<v1::ListTopicsResponse>(request);
   }
   client::Error AddGroups() {
     v1::ListGroupsRequest request;
     request.set_name_prefix(prefix_);
-    return AddPages<v1::ListGroupsResponse>("/flotilla.v1.GroupService/ListGroups", request);
+    return AddPages<v1::ListGroupsResponse>(request);
   }
   client::Error AddQueues() {
     v1::ListQueuesRequest request;
     request.set_name_prefix(prefix_);
-    return AddPages<v1::ListQueuesResponse>("/flotilla.v1.QueueService/ListQueues", request);
+    return AddPages<v1::ListQueuesResponse>(request);
   }
-  client::Error AddUsers() { return AddPages<v1::ListUsersResponse>(SecurityMethod("ListUsers"), v1::ListUsersRequest()); }
+  client::Error AddUsers() { return AddPages<v1::ListUsersResponse>(v1::ListUsersRequest()); }
   client::Error AddPaths() {
     // Listing locks or keys would create the coordinator topic in a cluster that has none.
     v1::GetQuorumRequest coordinators;
     coordinators.mutable_partition()->mutable_topic()->set_topic_namespace("system");
     coordinators.mutable_partition()->mutable_topic()->set_name("coordinators");
     v1::GetQuorumResponse quorum;
-    client::Error error = session_.Call("/flotilla.v1.ClusterService/GetQuorum", coordinators, &quorum, {.timeout = kMatchesTimeout});
+    client::Error error = session_.Call(coordinators, &quorum, {.timeout = kMatchesTimeout});
     if (error.reason() == client::reasons::kTopicNotFound) return {};
     // Keys are listed by root. A prefix that ends inside its root matches other roots, too: their locks are found, their keys are not.
     v1::ListLocksRequest locks;
     if (prefix_.find('/', 1) != std::string::npos) locks.set_prefix(prefix_);
     else complete_ = false;
-    error = AddPages<v1::ListLocksResponse>("/flotilla.v1.CoordinationService/ListLocks", locks);
+    error = AddPages<v1::ListLocksResponse>(locks);
     if (!error.ok() || prefix_ == "/") return error;
     v1::RangeRequest keys;
     keys.set_prefix(prefix_);
     keys.set_keys_only(true);
-    return AddPages<v1::RangeResponse>("/flotilla.v1.CoordinationService/Range", keys);
+    return AddPages<v1::RangeResponse>(keys);
   }
 
   std::string Text() const {
@@ -71,11 +71,11 @@ class PrefixMatches {
 
  private:
   template <typename Response, typename Request>
-  client::Error AddPages(const std::string& method, Request request) {
+  client::Error AddPages(Request request) {
     request.set_page_size(kMatchesPageSize);
     do {
       Response page;
-      if (client::Error error = session_.Call(method, request, &page, {.timeout = kMatchesTimeout}); !error.ok()) return error;
+      if (client::Error error = session_.Call(request, &page, {.timeout = kMatchesTimeout}); !error.ok()) return error;
       Add(page);
       request.set_page_token(page.next_page_token());
     } while (!request.page_token().empty());

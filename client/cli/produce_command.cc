@@ -206,14 +206,15 @@ client::Error CheckInputs(const std::vector<std::string>& inputs, bool raw) {
   return {};
 }
 
-// A queue would make dead letters of such records. It also covers the user who may not read the topic's settings.
+// A queue makes a dead letter of a job whose delay exceeds the retention. This check is skipped if the topic's settings cannot be read.
 client::Error CheckDelayWithinRetention(Session& session, const std::string& topic, const LineForm& form) {
-  const int64_t delay_ms = form.delay ? *form.delay / std::chrono::milliseconds(1) : form.not_before_ms.value_or(0) - SystemClock().WallMillis();
+  const int64_t delay_ms =
+      form.delay ? *form.delay / std::chrono::milliseconds(1) : form.not_before_ms.value_or(0) - SystemClock().WallMillis();
   if (delay_ms <= 0) return {};
   v1::GetConfigRequest request;
   request.mutable_resource()->mutable_topic()->set_name(topic);
   v1::GetConfigResponse config;
-  if (!session.Call("/flotilla.v1.AdminService/GetConfig", request, &config, {.timeout = session.timeout() / 3}).ok()) return {};
+  if (!session.Call(request, &config, {.timeout = session.timeout() / 3}).ok()) return {};
   for (const v1::ConfigEntry& entry : config.entries()) {
     const std::optional<int64_t> retention_ms = entry.name() == "retention_ms" ? ParseWholeNumber(entry.value()) : std::nullopt;
     if (!retention_ms || delay_ms < *retention_ms) continue;

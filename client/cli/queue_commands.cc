@@ -50,7 +50,7 @@ void PrintQueueSettings(Session& session, const v1::QueueSettings& settings) {
 
 std::string UnfinishedJobsText(const v1::QueueCounts& counts) {
   const int64_t waiting = counts.waiting_for_time() + counts.waiting_for_key();
-  return std::to_string(counts.ready() + counts.in_flight() + waiting + counts.dead_unwritten()) + " unfinished jobs";
+  return CountText(counts.ready() + counts.in_flight() + waiting + counts.dead_unwritten(), "unfinished job");
 }
 
 void ReportQueueState(Session& session, const v1::GetQueueResponse& queue) {
@@ -68,6 +68,9 @@ void ReportQueueState(Session& session, const v1::GetQueueResponse& queue) {
     session.Say("to see the dead letters: flotilla consume " + queue.settings().dead_letter_topic() +
                 " --until-end --json; to retry them: flotilla queue redrive " + queue.queue());
   }
+  if (queue.hidden_topic_count() != 0) {
+    session.Say("warning: the counts leave out " + CountText(queue.hidden_topic_count(), "topic") + " that you may not describe");
+  }
   if (queue.incomplete()) session.Say("warning: some partitions did not respond, so READY and OLDEST may be too small");
   for (const v1::QueueNotice& notice : queue.notices()) session.Say("warning: " + notice.message());
 }
@@ -80,9 +83,8 @@ int CreateQueue(Session& session, const QueueCommandOptions& options) {
   for (const std::string& topic : options.topics) request.add_topics(topic);
   *request.mutable_start() = client::PositionOf(options.start);
   *request.mutable_settings() = client::SettingsMessage(options.settings);
-  request.set_request_id(client::NewRequestId());
   v1::CreateQueueResponse response;
-  const client::Error error = session.Call(QueueMethod("CreateQueue"), request, &response);
+  const client::Error error = session.Call(request, &response);
   if (options.if_not_exists && error.reason() == client::reasons::kQueueExists) {
     return session.Say("queue " + options.queue + " exists already, and was not changed"), kExitOk;
   }
@@ -96,7 +98,7 @@ int ListQueues(Session& session, const QueueCommandOptions& options) {
   v1::ListQueuesRequest request;
   request.set_name_prefix(options.prefix);
   v1::ListQueuesResponse response;
-  if (client::Error error = CallAllPages(session, QueueMethod("ListQueues"), request, &response); !error.ok()) return session.Fail(error);
+  if (client::Error error = CallAllPages(session, request, &response); !error.ok()) return session.Fail(error);
   if (session.json()) return session.PrintJson(response), kExitOk;
   Table table(JoinCells(JoinCells({"QUEUE", "ORDER"}, JobCountHeader()), {"TOPICS"}));
   for (const v1::QueueSummary& queue : response.queues()) {
@@ -125,16 +127,26 @@ int DescribeQueue(Session& session, const QueueCommandOptions& options) {
   return kExitOk;
 }
 
-// The broker ignores a name that the queue does not have, so that a retry is safe. A typo should not pass as success.
+// The broker ignores a name that the queue does not have, so that a retry is safe. A typo must not pass as success.
+client::Error CheckRemovedTopics(Session& session, const v1::GetQueueResponse& queue, const std::vector<std::string>& removed) {
+  v1::ExportQueueResponse exported;
+  for (const std::string& text : removed) {
+    if (std::ranges::any_of(queue.topics(), [&text](const v1::QueueTopic& topic) { return CoversQueueTopic(text, topic); })) continue;
+    // The queue may subscribe to a name or prefix that matches no topic at the moment.
+    v1::ExportQueueRequest request;
+    request.set_queue(queue.queue());
+    if (client::Error error = exported.has_state() ? client::Error() : session.Call(request, &exported); !error.ok()) return error;
+    if (std::ranges::count(exported.state().subscription(), text) != 0) continue;
+    return client::Error(client::ErrorCode::kNotFound, client::reasons::kTopicNotFound, client::Retry::kNever,
+                         "queue " + queue.queue() + " has no topic " + Excerpt(text) + "; nothing was changed");
+  }
+  return {};
+}
+
 void ReportRemovedTopics(Session& session, const v1::GetQueueResponse& before, const QueueCommandOptions& options) {
-  for (const std::string& text : options.topics) {
-    bool found = false;
-    for (const v1::QueueTopic& topic : before.topics()) {
-      if (!CoversQueueTopic(text, topic)) continue;
-      found = true;
-      session.Say((options.dry_run ? "would remove " : "removed ") + topic.topic() + " with " + UnfinishedJobsText(topic.counts()));
-    }
-    if (!found) session.Say("warning: the queue has no topic " + text);
+  for (const v1::QueueTopic& topic : before.topics()) {
+    if (std::ranges::none_of(options.topics, [&topic](const std::string& text) { return CoversQueueTopic(text, topic); })) continue;
+    session.Say((options.dry_run ? "would remove " : "removed ") + topic.topic() + " with " + UnfinishedJobsText(topic.counts()));
   }
 }
 
@@ -150,11 +162,12 @@ int AlterQueue(Session& session, const QueueCommandOptions& options) {
   if (!options.dry_run && !options.topics.empty() && !session.Confirm(what, options.queue)) return kExitUsage;
   const client::Result<v1::GetQueueResponse> before = GetQueue(session, options.queue);
   if (!before.ok()) return session.Fail(before.error());
+  if (client::Error error = CheckRemovedTopics(session, *before, options.topics); !error.ok()) return session.Fail(error);
   v1::AlterQueueResponse response;
   if (options.dry_run) {
     *response.mutable_settings() = before->settings();
     response.mutable_settings()->MergeFrom(request.settings());
-  } else if (client::Error error = session.Call(QueueMethod("AlterQueue"), request, &response); !error.ok()) {
+  } else if (client::Error error = session.Call(request, &response); !error.ok()) {
     return session.Fail(error);
   }
   if (session.json()) session.PrintJson(response);
@@ -169,12 +182,12 @@ int RedriveQueue(Session& session, const QueueCommandOptions& options) {
   request.set_queue(options.queue);
   request.set_dry_run(options.dry_run);
   v1::RedriveQueueResponse response;
-  if (client::Error error = session.Call(QueueMethod("RedriveQueue"), request, &response); !error.ok()) return session.Fail(error);
-  const std::string letters = std::to_string(response.redriven()) + " dead letters";
+  if (client::Error error = session.Call(request, &response); !error.ok()) return session.Fail(error);
+  const std::string letters = CountText(response.redriven(), "dead letter");
   if (session.json()) session.PrintJson(response);
   else session.Say(options.dry_run ? "would redrive " + letters + "; nothing was changed" : "redrove " + letters);
   const client::Result<v1::GetQueueResponse> queue = GetQueue(session, options.queue);
-  if (!queue.ok()) return kExitOk;
+  if (!queue.ok()) return session.Say("cannot tell whether dead jobs remain: " + std::string(queue.error().message())), kExitPartial;
   for (const v1::QueueNotice& notice : queue->notices()) {
     if (notice.kind() != v1::QUEUE_NOTICE_KIND_DEAD_LETTERS_BLOCKED) continue;
     session.Say("dead jobs that cannot be redriven yet: " + std::to_string(queue->counts().dead_unwritten()) + "; " + notice.message());
@@ -202,11 +215,13 @@ int DeleteQueue(Session& session, const QueueCommandOptions& options) {
   request.set_queue(options.queue);
   request.set_force(options.force);
   v1::DeleteQueueResponse response;
-  if (client::Error error = session.Call(QueueMethod("DeleteQueue"), request, &response); !error.ok()) return session.Fail(error);
+  if (client::Error error = session.Call(request, &response); !error.ok()) return session.Fail(error);
   if (session.json()) return session.PrintJson(response), kExitOk;
   session.Say("deleted " + options.queue);
-  if (options.force)
-    session.Say("its workers end; warning: a worker that is restarted creates the queue again, and runs finished jobs again");
+  if (options.force) {
+    session.Say(
+        "its workers end; warning: a restarted worker, or one with an older client, creates the queue again and repeats finished jobs");
+  }
   return kExitOk;
 }
 

@@ -53,7 +53,7 @@ int ListQueueJobs(Session& session, const JobCommandOptions& options) {
   request.set_jobs_max(options.limit);
   request.set_job_status(options.status);
   v1::GetQueueResponse queue;
-  if (client::Error error = session.Call(QueueMethod("GetQueue"), request, &queue); !error.ok()) return session.Fail(error);
+  if (client::Error error = session.Call(request, &queue); !error.ok()) return session.Fail(error);
   if (!queue.has_unfinished()) return FailOnOlderCoordinator(session);
   if (session.json()) session.PrintJson(queue.unfinished());
   else PrintJobs(session, queue.unfinished());
@@ -75,7 +75,7 @@ int ChangeQueueJob(Session& session, const JobCommandOptions& options, bool reje
   position.set_partition(partition->partition());
   position.set_offset(options.offset);
   v1::AlterQueueResponse response;
-  if (client::Error error = session.Call(QueueMethod("AlterQueue"), request, &response); !error.ok()) return session.Fail(error);
+  if (client::Error error = session.Call(request, &response); !error.ok()) return session.Fail(error);
   if (!response.has_job()) return FailOnOlderCoordinator(session);
   if (session.json()) return session.PrintJson(response.job()), kExitOk;
   v1::UnfinishedJobs changed;

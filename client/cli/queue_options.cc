@@ -33,13 +33,11 @@ client::StartAt QueueStartTimeOf(const std::string& text) {
 
 }  // namespace
 
-std::string QueueMethod(const char* name) { return std::string("/flotilla.v1.QueueService/") + name; }
-
 client::Result<v1::GetQueueResponse> GetQueue(Session& session, const std::string& queue) {
   v1::GetQueueRequest request;
   request.set_queue(queue);
   v1::GetQueueResponse response;
-  if (client::Error error = session.Call(QueueMethod("GetQueue"), request, &response); !error.ok()) return error;
+  if (client::Error error = session.Call(request, &response); !error.ok()) return error;
   return response;
 }
 

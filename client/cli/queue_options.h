@@ -11,7 +11,6 @@
 
 namespace flotilla::cli {
 
-std::string QueueMethod(const char* name);
 client::Result<v1::GetQueueResponse> GetQueue(Session& session, const std::string& queue);
 
 // `text` is a name, or a prefix followed by "*".

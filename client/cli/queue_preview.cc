@@ -44,7 +44,7 @@ class LostJobsPreview {
 
   client::Error CheckQueues() {
     v1::ListQueuesResponse queues;
-    if (client::Error error = CallAllPages(session_, QueueMethod("ListQueues"), v1::ListQueuesRequest(), &queues, brief_); !error.ok()) {
+    if (client::Error error = CallAllPages(session_, v1::ListQueuesRequest(), &queues, brief_); !error.ok()) {
       return error.code() == client::ErrorCode::kUnimplemented || error.reason() == "UNSUPPORTED" ? client::Error() : error;
     }
     for (const v1::QueueSummary& queue : queues.queues()) {
@@ -52,7 +52,7 @@ class LostJobsPreview {
       v1::ExportQueueRequest request;
       request.set_queue(queue.queue());
       v1::ExportQueueResponse exported;
-      if (client::Error error = session_.Call(QueueMethod("ExportQueue"), request, &exported, brief_); !error.ok()) return error;
+      if (client::Error error = session_.Call(request, &exported, brief_); !error.ok()) return error;
       for (const RecordDeletion& deletion : deletions_) {
         if (client::Error error = CheckQueue(exported.state(), deletion); !error.ok()) return error;
       }
@@ -91,8 +91,7 @@ class LostJobsPreview {
     v1::ListPartitionsRequest request;
     request.mutable_topic()->set_name(deletion.topic);
     v1::ListPartitionsResponse listed;
-    if (client::Error error = CallAllPages(session_, "/flotilla.v1.AdminService/ListPartitions", request, &listed); !error.ok())
-      return error;
+    if (client::Error error = CallAllPages(session_, request, &listed); !error.ok()) return error;
     for (const v1::PartitionDetails& details : listed.partitions()) {
       const int32_t partition = details.partition().partition();
       if (!details.leader_answered()) {

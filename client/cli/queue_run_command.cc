@@ -113,14 +113,21 @@ class CommandWorker {
     // A service outlasts any outage, and a script does not.
     worker.give_up_after = options_.until_empty || worker.jobs_max ? session_.timeout() : Duration::zero();
     worker.stop = stop_.get_token();
-    worker.on_notice = [this](const client::QueueNotice& notice) { Say("warning: " + notice.message); };
+    std::atomic<bool> stale = false;
+    worker.on_notice = [this, &stale](const client::QueueNotice& notice) {
+      if (notice.kind == client::QueueNotice::Kind::kStale) stale = true;
+      Say("warning: " + notice.message);
+    };
     if (options_.until_empty) worker.on_idle = [this] { StopIfEmpty(); };
     std::jthread watcher([this](const std::stop_token& ended) { StopOnInterrupt(ended); });
     const client::Error error = client::Work(session_.client(), worker, [this](const client::Job& job) { return Handle(job); });
     watcher.request_stop();
     watcher.join();
 
-    if (error.ok() || done_ + failed_ != 0) Say(std::to_string(done_) + " jobs done, " + std::to_string(failed_) + " attempts failed");
+    if (error.ok() || done_ + failed_ != 0) {
+      Say(CountText(done_, "job") + " done, " + CountText(failed_, "attempt") + " failed" +
+          (stale ? "; some leases or outcomes were stale, so those jobs may run again" : ""));
+    }
     if (start_error_ != 0) return FailToStart();
     if (!error.ok() || !describe_error_.ok()) return session_.Fail(error.ok() ? describe_error_ : error);
     return session_.interrupted() ? kExitInterrupted : kExitOk;

@@ -12,8 +12,6 @@
 namespace flotilla::cli {
 namespace {
 
-constexpr char kGetQuorum[] = "/flotilla.v1.ClusterService/GetQuorum";
-
 int Quorum(Session& session, const std::string& partition) {
   v1::GetQuorumRequest request;
   if (!partition.empty()) {
@@ -22,7 +20,7 @@ int Quorum(Session& session, const std::string& partition) {
     *request.mutable_partition() = *ref;
   }
   v1::GetQuorumResponse response;
-  if (const client::Error error = session.Call(kGetQuorum, request, &response); !error.ok()) return session.Fail(error);
+  if (const client::Error error = session.Call(request, &response); !error.ok()) return session.Fail(error);
   if (session.json()) return session.PrintJson(response), kExitOk;
   session.Say((partition.empty() ? "metadata" : partition) + ": node " + std::to_string(response.leader_node_id()) + " leads in epoch " +
               std::to_string(response.leader_epoch()) + ", committed " + std::to_string(response.commit_index()) + " of " +

@@ -56,7 +56,7 @@ int SetQuota(Session& session, const QuotaOptions& options) {
     v1::Quota::GetReflection()->SetInt64(request.mutable_quota(), v1::Quota::descriptor()->FindFieldByNumber(flag.field), *limit);
   }
   if (!request.has_quota()) return session.FailUsage("nothing to set; give --in, --out, --calls or --connections");
-  return ReportChange(session, ChangeSecurity(session, "SetQuota", request), "set");
+  return ReportChange(session, ChangeSecurity<v1::SetQuotaResponse>(session, request), "set");
 }
 
 std::string QuotaText(const v1::Quota& quota, const QuotaFlag& flag) {
@@ -69,7 +69,7 @@ std::string QuotaText(const v1::Quota& quota, const QuotaFlag& flag) {
 
 int ListQuotas(Session& session) {
   v1::ListQuotasResponse all;
-  if (const client::Error error = CallAllPages(session, SecurityMethod("ListQuotas"), v1::ListQuotasRequest(), &all); !error.ok()) {
+  if (const client::Error error = CallAllPages(session, v1::ListQuotasRequest(), &all); !error.ok()) {
     return session.Fail(error);
   }
   if (session.json()) return session.PrintJson(all), kExitOk;

@@ -85,7 +85,7 @@ std::vector<std::string_view> Fields(std::string_view message, uint32_t number) 
 client::Result<std::shared_ptr<client::Connection>> ConnectAny(Session& session) {
   // Any call finds out which broker answers, and moves those that do not to the end.
   v1::GetServerInfoResponse response;
-  const Error error = session.Call("/flotilla.v1.ClusterService/GetServerInfo", v1::GetServerInfoRequest(), &response);
+  const Error error = session.Call(v1::GetServerInfoRequest(), &response);
   const bool has_brokers = !session.client().view().Addresses().empty();
   if (!error.ok() && (error.code() == ErrorCode::kUnavailable || !has_brokers)) return error;
   return session.client().ConnectionTo(session.client().view().Addresses().front());

@@ -88,7 +88,7 @@ std::optional<v1::RecordBatch> FetchOneBatch(Session& session, const v1::Partiti
   partition.set_partition(details.partition().partition());
   partition.mutable_start()->set_offset(offset);
   v1::FetchResponse response;
-  if (!session.Call("/flotilla.v1.ConsumeService/Fetch", request, &response, {.timeout = timeout}).ok()) return std::nullopt;
+  if (!session.Call(request, &response, {.timeout = timeout}).ok()) return std::nullopt;
   if (response.partitions().empty() || response.partitions(0).batches().empty()) return std::nullopt;
   return response.partitions(0).batches(0);
 }
@@ -158,7 +158,7 @@ void PreviewTopic(Session& session, const v1::TopicRef& topic, const LoweredLimi
   v1::ListPartitionsRequest request;
   *request.mutable_topic() = topic;
   v1::ListPartitionsResponse partitions;
-  if (const client::Error error = CallAllPages(session, "/flotilla.v1.AdminService/ListPartitions", request, &partitions); !error.ok()) {
+  if (const client::Error error = CallAllPages(session, request, &partitions); !error.ok()) {
     return sentences->push_back(NotChecked(name, error));
   }
   DeletionEstimate estimate{.upper_bound = limits.compacted};
@@ -200,7 +200,7 @@ std::vector<std::string> PreviewDeletions(Session& session, const v1::UpdateConf
   v1::GetConfigRequest get;
   *get.mutable_resource() = resource;
   v1::GetConfigResponse current;
-  if (const client::Error error = session.Call("/flotilla.v1.AdminService/GetConfig", get, &current); !error.ok()) {
+  if (const client::Error error = session.Call(get, &current); !error.ok()) {
     return {NotChecked(scope, error)};
   }
   TopicSettings after = TopicSettingsOf(preview.entries());
@@ -218,8 +218,7 @@ std::vector<std::string> PreviewDeletions(Session& session, const v1::UpdateConf
     return sentences;
   }
   v1::ListTopicsResponse topics;
-  if (const client::Error error = CallAllPages(session, "/flotilla.v1.AdminService/ListTopics", v1::ListTopicsRequest(), &topics);
-      !error.ok()) {
+  if (const client::Error error = CallAllPages(session, v1::ListTopicsRequest(), &topics); !error.ok()) {
     return {NotChecked(scope, error)};
   }
   for (const v1::Topic& topic : topics.topics()) {

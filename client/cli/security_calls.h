@@ -12,22 +12,14 @@
 
 namespace flotilla::cli {
 
-inline std::string SecurityMethod(const std::string& name) { return "/flotilla.v1.SecurityService/" + name; }
-
-// A change whose response is empty.
-template <typename Request>
-client::Error ChangeSecurity(Session& session, const std::string& method, Request request) {
-  request.set_request_id(client::NewRequestId());
-  v1::UpdateAuthResponse empty;
-  return session.Call(SecurityMethod(method), request, &empty);
-}
-// A change whose response has warnings, which are added to `warnings`.
+// Adds the warnings of the response, if it has any, to `warnings`.
 template <typename Response, typename Request>
-client::Error ChangeSecurity(Session& session, const std::string& method, Request request, std::vector<std::string>* warnings) {
-  request.set_request_id(client::NewRequestId());
+client::Error ChangeSecurity(Session& session, const Request& request, std::vector<std::string>* warnings = nullptr) {
   Response response;
-  client::Error error = session.Call(SecurityMethod(method), request, &response);
-  warnings->insert(warnings->end(), response.warnings().begin(), response.warnings().end());
+  client::Error error = session.Call(request, &response);
+  if constexpr (requires { response.warnings(); }) {
+    if (warnings != nullptr) warnings->insert(warnings->end(), response.warnings().begin(), response.warnings().end());
+  }
   return error;
 }
 // Prints `done` and the warnings, or the error. Returns the exit code.

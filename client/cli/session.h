@@ -125,7 +125,7 @@ class Session {
   client::ClientOptions client_options() const;
   client::Client& client();
   Duration timeout() const;
-  client::Error Call(const std::string& method, const google::protobuf::Message& request, google::protobuf::Message* response,
+  client::Error Call(const google::protobuf::Message& request, google::protobuf::Message* response,
                      const client::CallOptions& options = {});
 
  private:

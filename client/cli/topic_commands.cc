@@ -22,8 +22,6 @@
 namespace flotilla::cli {
 namespace {
 
-constexpr char kService[] = "/flotilla.v1.AdminService/";
-
 struct TopicOptions {
   std::string topic;
   std::optional<int32_t> partitions;
@@ -41,8 +39,6 @@ struct TopicOptions {
   int32_t partition = 0;
   int64_t before = 0;
 };
-
-std::string TopicMethod(const char* name) { return std::string(kService) + name; }
 
 void PrintTopics(Session& session, const std::vector<const v1::Topic*>& topics, bool deleted = false) {
   std::vector<std::string> header = {"TOPIC", "PARTITIONS", "REPLICAS", "STATE"};
@@ -71,16 +67,18 @@ void PrintTopics(Session& session, const std::vector<const v1::Topic*>& topics, 
 // As JSON it has the shape of a topic that was created.
 int ReportExisting(Session& session, const std::string& name) {
   session.Say("topic " + name + " exists already");
-  if (!session.json()) return kExitOk;
   v1::GetTopicRequest request;
   request.mutable_topic()->set_name(name);
   v1::GetTopicResponse found;
   v1::CreateTopicResponse response;
   response.mutable_topic()->mutable_topic()->set_name(name);
   // The right to create a topic may come without the right to describe it.
-  if (session.Call(TopicMethod("GetTopic"), request, &found).ok()) *response.mutable_topic() = found.topic();
-  session.PrintJson(response);
-  return kExitOk;
+  if (session.Call(request, &found).ok()) *response.mutable_topic() = found.topic();
+  if (session.json()) session.PrintJson(response);
+  if (response.topic().state() != v1::TOPIC_STATE_CREATING) return kExitOk;
+  session.Say("not every partition has a leader yet, so not all accept writes");
+  ReportHealthProblems(session);
+  return kExitPartial;
 }
 
 int Create(Session& session, const TopicOptions& options) {
@@ -92,9 +90,8 @@ int Create(Session& session, const TopicOptions& options) {
   if (client::Error error = PutRetention(options.retention, "", &settings); !error.ok()) return session.Fail(error);
   if (client::Error error = PutSettings(settings, request.mutable_config()); !error.ok()) return session.Fail(error);
   request.set_validate_only(options.dry_run);
-  request.set_request_id(client::NewRequestId());
   v1::CreateTopicResponse response;
-  const client::Error error = session.Call(TopicMethod("CreateTopic"), request, &response);
+  const client::Error error = session.Call(request, &response);
   if (options.if_not_exists && error.reason() == "TOPIC_EXISTS") return ReportExisting(session, options.topic);
   if (!error.ok()) return session.Fail(error);
   const bool unled = !options.dry_run && response.topic().state() == v1::TOPIC_STATE_CREATING;
@@ -124,7 +121,7 @@ int List(Session& session, const TopicOptions& options) {
   request.set_deleted(options.deleted);
   request.set_with_stats(options.stats);
   v1::ListTopicsResponse response;
-  const client::Error error = CallAllPages(session, TopicMethod("ListTopics"), request, &response);
+  const client::Error error = CallAllPages(session, request, &response);
   if (!error.ok()) return session.Fail(error);
   if (options.stats && response.stats_size() != response.topics_size()) {
     return session.Fail(client::Error(client::ErrorCode::kUnimplemented, "UNSUPPORTED", client::Retry::kNever,
@@ -174,17 +171,17 @@ int Describe(Session& session, const TopicOptions& options) {
   v1::GetTopicRequest topic_request;
   topic_request.mutable_topic()->set_name(options.topic);
   v1::GetTopicResponse topic;
-  if (client::Error error = session.Call(TopicMethod("GetTopic"), topic_request, &topic); !error.ok()) return session.Fail(error);
+  if (client::Error error = session.Call(topic_request, &topic); !error.ok()) return session.Fail(error);
   v1::ListPartitionsRequest partitions_request;
   partitions_request.mutable_topic()->set_name(options.topic);
   v1::ListPartitionsResponse partitions;
-  if (client::Error error = CallAllPages(session, TopicMethod("ListPartitions"), partitions_request, &partitions); !error.ok()) {
+  if (client::Error error = CallAllPages(session, partitions_request, &partitions); !error.ok()) {
     return session.Fail(error);
   }
   v1::GetConfigRequest config_request;
   config_request.mutable_resource()->mutable_topic()->set_name(options.topic);
   v1::GetConfigResponse config;
-  if (client::Error error = session.Call(TopicMethod("GetConfig"), config_request, &config); !error.ok()) return session.Fail(error);
+  if (client::Error error = session.Call(config_request, &config); !error.ok()) return session.Fail(error);
   const v1::GetTopicUsageResponse usage = GetTopicUsage(session, options.topic);
   if (session.json()) {
     session.out() << "{\"topic\":" << ToJson(topic.topic(), false) << ",\"partitions\":[";
@@ -224,9 +221,8 @@ int SetReplicas(Session& session, const TopicOptions& options) {
   *request.mutable_topic() = ref->topic();
   request.set_replication_factor(*options.replication);
   request.set_validate_only(options.dry_run);
-  request.set_request_id(client::NewRequestId());
   v1::SetReplicationFactorResponse response;
-  if (client::Error error = session.Call(TopicMethod("SetReplicationFactor"), request, &response); !error.ok()) return session.Fail(error);
+  if (client::Error error = session.Call(request, &response); !error.ok()) return session.Fail(error);
   if (session.json()) return session.PrintJson(response), kExitOk;
   session.Say(options.dry_run ? "would be changed"
                               : "changed; replicas are added and removed one partition at a time: flotilla partition moves");
@@ -257,9 +253,8 @@ int AddPartitions(Session& session, const TopicOptions& options) {
   request.mutable_topic()->set_name(options.topic);
   request.set_partition_count(*options.partitions);
   request.set_validate_only(options.dry_run);
-  request.set_request_id(client::NewRequestId());
   v1::AddPartitionsResponse response;
-  if (client::Error error = session.Call(TopicMethod("AddPartitions"), request, &response); !error.ok()) return session.Fail(error);
+  if (client::Error error = session.Call(request, &response); !error.ok()) return session.Fail(error);
   if (session.json()) return session.PrintJson(response), kExitOk;
   session.Say(options.dry_run ? "nothing was changed; keys would go to other partitions, and records would stay where they are"
                               : "keys go to other partitions from now on; records stay where they are");
@@ -272,9 +267,8 @@ int Undelete(Session& session, const TopicOptions& options) {
   request.mutable_topic()->set_name(options.topic);
   request.set_new_name(options.new_name);
   request.set_validate_only(options.dry_run);
-  request.set_request_id(client::NewRequestId());
   v1::UndeleteTopicResponse response;
-  if (client::Error error = session.Call(TopicMethod("UndeleteTopic"), request, &response); !error.ok()) return session.Fail(error);
+  if (client::Error error = session.Call(request, &response); !error.ok()) return session.Fail(error);
   if (session.json()) return session.PrintJson(response), kExitOk;
   session.Say(options.dry_run ? "would be restored" : "restored, with its records");
   PrintTopics(session, {&response.topic()});
@@ -297,9 +291,8 @@ int Trim(Session& session, const TopicOptions& options) {
   request.mutable_partition()->set_partition(options.partition);
   request.set_before_offset(options.before);
   request.set_validate_only(options.dry_run);
-  request.set_request_id(client::NewRequestId());
   v1::TrimPartitionResponse response;
-  if (client::Error error = session.Call(TopicMethod("TrimPartition"), request, &response); !error.ok()) {
+  if (client::Error error = session.Call(request, &response); !error.ok()) {
     return session.Fail(WithLeaderlessPartitions(session, error, options.topic));
   }
   if (session.json()) return session.PrintJson(response), kExitOk;

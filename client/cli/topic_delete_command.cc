@@ -33,7 +33,7 @@ client::Result<v1::Topic> GetLiveTopic(Session& session, const std::string& name
   v1::GetTopicRequest request;
   request.mutable_topic()->set_name(name);
   v1::GetTopicResponse response;
-  if (client::Error error = session.Call("/flotilla.v1.AdminService/GetTopic", request, &response); !error.ok()) return error;
+  if (client::Error error = session.Call(request, &response); !error.ok()) return error;
   return response.topic();
 }
 
@@ -42,7 +42,7 @@ client::Result<std::vector<v1::Topic>> ListDeletedTopics(Session& session) {
   v1::ListTopicsRequest request;
   request.set_deleted(true);
   v1::ListTopicsResponse response;
-  if (client::Error error = CallAllPages(session, "/flotilla.v1.AdminService/ListTopics", request, &response); !error.ok()) return error;
+  if (client::Error error = CallAllPages(session, request, &response); !error.ok()) return error;
   std::vector<v1::Topic> topics(response.topics().begin(), response.topics().end());
   // Nodes that keep no deleted topics ignore `deleted`.
   std::erase_if(topics, [](const v1::Topic& topic) { return !IsDeletedTopic(topic); });
@@ -123,9 +123,8 @@ int DeleteTopic(Session& session, const TopicDeleteOptions& options) {
   *request.mutable_topic() = topic.topic();  // with its id: this one and no namesake
   request.set_now(now);
   request.set_validate_only(options.dry_run);
-  request.set_request_id(client::NewRequestId());
   v1::DeleteTopicResponse response;
-  if (const client::Error error = session.Call("/flotilla.v1.AdminService/DeleteTopic", request, &response); !error.ok()) {
+  if (const client::Error error = session.Call(request, &response); !error.ok()) {
     return session.Fail(error);
   }
   if (session.json()) session.PrintJson(response);

@@ -38,8 +38,7 @@ int SetTopicMode(Session& session, const std::string& name, const std::string& m
   v1::GetTopicRequest request;
   request.mutable_topic()->set_name(name);
   v1::GetTopicResponse found;
-  if (const client::Error error = session.Call("/flotilla.v1.AdminService/GetTopic", request, &found); !error.ok())
-    return session.Fail(error);
+  if (const client::Error error = session.Call(request, &found); !error.ok()) return session.Fail(error);
   if (found.topic().mode() == v1::TOPIC_MODE_COPY) {
     return session.FailUsage("topic " + name + " is a copy; `flotilla mirror promote --topics " + name + "` makes it writable");
   }

@@ -29,8 +29,6 @@ struct TransactionOptions {
   bool dry_run = false;
 };
 
-std::string TransactionMethod(const char* name) { return std::string("/flotilla.v1.TransactionService/") + name; }
-
 // "prepare-commit" of TRANSACTION_STATE_PREPARE_COMMIT.
 std::string TransactionWord(const std::string& name, std::string_view prefix) {
   std::string word = ShortName(name, prefix);
@@ -107,7 +105,7 @@ int ListTransactions(Session& session, const TransactionOptions& options) {
     }
   }
   v1::ListTransactionsResponse response;
-  const client::Error error = CallAllPages(session, TransactionMethod("ListTransactions"), request, &response);
+  const client::Error error = CallAllPages(session, request, &response);
   if (!error.ok()) return session.Fail(error);
   if (session.json()) return session.PrintJson(response), kExitOk;
   PrintTransactions(session, response.transactions());
@@ -123,7 +121,7 @@ client::Result<v1::GetTransactionResponse> FindTransaction(Session& session, con
   request.set_transaction_id(options.id.value_or(0));
   request.set_with_participants(true);
   v1::GetTransactionResponse response;
-  if (client::Error error = session.Call(TransactionMethod("GetTransaction"), request, &response); !error.ok()) return error;
+  if (client::Error error = session.Call(request, &response); !error.ok()) return error;
   return response;
 }
 
@@ -154,7 +152,7 @@ int AbortTransaction(Session& session, const TransactionOptions& options) {
   request.set_transaction_id(transaction.transaction_id());
   request.set_validate_only(options.dry_run);
   v1::AbortTransactionResponse response;
-  const client::Error error = session.Call(TransactionMethod("AbortTransaction"), request, &response);
+  const client::Error error = session.Call(request, &response);
   if (!error.ok()) return session.Fail(error);
   if (session.json()) return session.PrintJson(response), kExitOk;
   PrintTransaction(session, response.transaction());

@@ -61,9 +61,8 @@ int Recover(Session& session, const RecoverOptions& options) {
   request.set_accept_data_loss(options.accept);
   request.set_begin_anew(options.begin_anew);
   request.set_validate_only(!options.accept);
-  request.set_request_id(client::NewRequestId());
   v1::UnsafeRecoverPartitionResponse response;
-  if (client::Error error = session.Call("/flotilla.v1.AdminService/UnsafeRecoverPartition", request, &response); !error.ok()) {
+  if (client::Error error = session.Call(request, &response); !error.ok()) {
     return session.Fail(error);
   }
   if (session.json()) {

@@ -9,8 +9,6 @@
 namespace flotilla::cli {
 namespace {
 
-constexpr char kRaiseFeatureLevel[] = "/flotilla.v1.ClusterService/RaiseFeatureLevel";
-
 struct UpgradeOptions {
   int32_t level = 0;
   bool dry_run = false;
@@ -21,7 +19,7 @@ int Upgrade(Session& session, const UpgradeOptions& options) {
   request.set_feature_level(options.level);
   request.set_validate_only(true);
   v1::RaiseFeatureLevelResponse response;
-  if (const client::Error error = session.Call(kRaiseFeatureLevel, request, &response); !error.ok()) return session.Fail(error);
+  if (const client::Error error = session.Call(request, &response); !error.ok()) return session.Fail(error);
   const std::string before = std::to_string(response.previous_feature_level());
   const std::string after = std::to_string(response.feature_level());
   const bool rises = before != after;
@@ -33,7 +31,7 @@ int Upgrade(Session& session, const UpgradeOptions& options) {
     // What was agreed to, whatever nodes have come or changed meanwhile.
     request.set_feature_level(response.feature_level());
     request.set_validate_only(false);
-    if (const client::Error error = session.Call(kRaiseFeatureLevel, request, &response); !error.ok()) return session.Fail(error);
+    if (const client::Error error = session.Call(request, &response); !error.ok()) return session.Fail(error);
   }
   if (session.json()) return session.PrintJson(response), kExitOk;
   if (!rises) {

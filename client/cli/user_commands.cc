@@ -45,13 +45,13 @@ client::Error MakeAdministrator(Session& session, const std::string& name, std::
   v1::Grant& everything = *request.add_grants();
   everything.set_action(v1::ACTION_ADMIN);
   everything.set_kind(v1::RESOURCE_KIND_CLUSTER);
-  return ChangeSecurity<v1::AddGrantsResponse>(session, "AddGrants", request, warnings);
+  return ChangeSecurity<v1::AddGrantsResponse>(session, request, warnings);
 }
 
 client::Error MakeApiKey(Session& session, const std::string& name, v1::CreateApiKeyResponse* key) {
   v1::CreateApiKeyRequest request;
   request.set_user(name);
-  return session.Call(SecurityMethod("CreateApiKey"), request, key, {.idempotent = false});
+  return session.Call(request, key);
 }
 
 int AddApiKey(Session& session, const std::string& name) {
@@ -72,7 +72,7 @@ int CreateUser(Session& session, const UserOptions& options) {
   request.set_password(*password);
   for (const std::string& role : options.new_roles) request.add_roles(TrimSpace(role));
   std::vector<std::string> warnings;
-  client::Error error = ChangeSecurity<v1::CreateUserResponse>(session, "CreateUser", request, &warnings);
+  client::Error error = ChangeSecurity<v1::CreateUserResponse>(session, request, &warnings);
   if (error.ok()) session.Say("created user " + options.name);
   if (error.ok() && options.admin) error = MakeAdministrator(session, options.name, &warnings);
   if (!error.ok()) return session.Fail(error);
@@ -101,7 +101,7 @@ int AlterUser(Session& session, const UserOptions& options) {
     return session.FailUsage("nothing to change; give --password, --no-password, --add-role or --remove-role");
   request.set_user(options.name);
   std::vector<std::string> warnings;
-  const client::Error error = ChangeSecurity<v1::UpdateUserResponse>(session, "UpdateUser", request, &warnings);
+  const client::Error error = ChangeSecurity<v1::UpdateUserResponse>(session, request, &warnings);
   return ReportChange(session, error, "changed", warnings);
 }
 
@@ -117,7 +117,7 @@ int DeleteUser(Session& session, const std::string& name) {
   v1::DeleteUserRequest request;
   request.set_user(name);
   std::vector<std::string> warnings;
-  const client::Error error = ChangeSecurity<v1::DeleteUserResponse>(session, "DeleteUser", request, &warnings);
+  const client::Error error = ChangeSecurity<v1::DeleteUserResponse>(session, request, &warnings);
   return ReportChange(session, error, "deleted", warnings);
 }
 
@@ -126,12 +126,12 @@ int DeleteApiKey(Session& session, const UserOptions& options) {
   request.set_user(options.name);
   // A complete key is reduced to its id, so that the secret stays out of the audit log.
   request.set_key_id(options.key_id.starts_with("flk_") ? options.key_id.substr(4, 8) : options.key_id);
-  return ReportChange(session, ChangeSecurity(session, "DeleteApiKey", request), "deleted");
+  return ReportChange(session, ChangeSecurity<v1::DeleteApiKeyResponse>(session, request), "deleted");
 }
 
 int ListUsers(Session& session) {
   v1::ListUsersResponse all;
-  if (const client::Error error = CallAllPages(session, SecurityMethod("ListUsers"), v1::ListUsersRequest(), &all); !error.ok()) {
+  if (const client::Error error = CallAllPages(session, v1::ListUsersRequest(), &all); !error.ok()) {
     return session.Fail(error);
   }
   if (session.json()) return session.PrintJson(all), kExitOk;
@@ -168,7 +168,7 @@ client::Result<std::string> MakeFirstAdministrator(Session& session) {
   v1::CreateUserRequest request;
   request.set_user("admin");
   v1::CreateApiKeyResponse key;
-  client::Error error = ChangeSecurity(session, "CreateUser", request);
+  client::Error error = ChangeSecurity<v1::CreateUserResponse>(session, request);
   std::vector<std::string> warnings;  // a new cluster has no denials to warn of
   if (error.ok()) error = MakeAdministrator(session, request.user(), &warnings);
   if (error.ok()) error = MakeApiKey(session, request.user(), &key);

@@ -24,11 +24,13 @@ target_link_libraries(flotilla_copy_formats PUBLIC flotilla_messages)
 target_compile_options(flotilla_copy_formats PRIVATE -w -g0)
 flotilla_light(flotilla_copy_formats)
 
-# The engine, and the clusters that it reads and writes.
-set(engine_sources chunk.cc commit_markers.cc engine.cc holes.cc patterns.cc queue_state.cc record_digests.cc
-    copy_requests.cc flotilla_calls.cc flotilla_queues.cc flotilla_reader.cc flotilla_sink.cc flotilla_source.cc flotilla_writer.cc
-    node_calls.cc sink_changes.cc
-    kafka_client.cc kafka_reader.cc kafka_records.cc kafka_source.cc)
+set(engine_sources chunk.cc commit_markers.cc engine.cc holes.cc patterns.cc queue_state.cc record_digests.cc)
+
+# The clusters that the engine reads and writes.
+set(flotilla_sources copy_requests.cc flotilla_calls.cc flotilla_queues.cc flotilla_reader.cc flotilla_sink.cc flotilla_source.cc
+                     flotilla_writer.cc node_calls.cc sink_changes.cc)
+list(TRANSFORM flotilla_sources PREPEND flotilla/)
+set(kafka_sources kafka/kafka_client.cc kafka/kafka_reader.cc kafka/kafka_records.cc kafka/kafka_source.cc)
 
 # mirror/
 set(mirror_sources mirror/compare.cc mirror/decisions.cc mirror/hidden_consumers.cc mirror/mirror.cc mirror/needed_grants.cc
@@ -41,7 +43,7 @@ list(TRANSFORM backup_sources PREPEND backup/)
 
 flotilla_library(
   flotilla_copy
-  SOURCES ${engine_sources} ${mirror_sources} ${backup_sources}
+  SOURCES ${engine_sources} ${flotilla_sources} ${kafka_sources} ${mirror_sources} ${backup_sources}
   HEADERS light
   PUBLIC flotilla_client flotilla_messages flotilla_copy_formats
   PRIVATE flotilla_kafka_topic_configs flotilla_tls ${FLOTILLA_CURL} ${FLOTILLA_RDKAFKA})

@@ -21,6 +21,7 @@ flotilla_library(
           identity.cc
           key_watch.cc
           produce_batch.cc
+          produce_encoder.cc
           produce_lane.cc
           produce_wire.cc
           producer.cc
@@ -39,4 +40,4 @@ flotilla_library(
           transactional_member.cc
   HEADERS messages
   PUBLIC flotilla_base flotilla_tls
-  PRIVATE flotilla_messages flotilla_partitioner gRPC::grpc++ ${FLOTILLA_LZ4} ${FLOTILLA_ZSTD})
+  PRIVATE flotilla_methods flotilla_partitioner gRPC::grpc++ ${FLOTILLA_LZ4} ${FLOTILLA_ZSTD})

@@ -8,8 +8,9 @@
 
 #include "client/cpp/discovery.h"
 #include "client/cpp/identity.h"
-#include "client/cpp/utf8.h"
 #include "flotilla/v1/security.pb.h"
+#include "proto/methods.h"
+#include "storage/base/utf8.h"
 
 namespace flotilla::client {
 namespace {
@@ -67,7 +68,7 @@ Result<Identity::Token> LogIn(Client& client, const std::string& renew) {
   request.set_password(options.password);
   request.set_renew(renew);
   v1::LoginResponse response;
-  const Error error = client.Call(kLoginMethod, request, &response, {.timeout = std::min(options.call_timeout, options.attempt_timeout)});
+  const Error error = client.Call(request, &response, {.timeout = std::min(options.call_timeout, options.attempt_timeout)});
   if (!error.ok()) return error.Prefixed("login of " + options.user);
   if (!IsSendable(response.token()) || response.lifetime_ms() <= 0) {
     return Error(ErrorCode::kInternal, reasons::kCorruptMessage, Retry::kNever, "the login gave no token; is that a Flotilla broker?");
@@ -85,6 +86,16 @@ Result<std::vector<std::string>> BrokersOf(const ClientOptions& options, const E
   if (!tls_error.ok()) return tls_error;
   if (Error error = CheckIdentity(options); !error.ok()) return error;
   return ParseBrokers(options.brokers);
+}
+
+// Null: the request has a request_id already, or cannot have one.
+std::unique_ptr<google::protobuf::Message> WithRequestId(const google::protobuf::Message& request) {
+  const google::protobuf::FieldDescriptor* field = request.GetDescriptor()->FindFieldByName("request_id");
+  if (field == nullptr || request.GetReflection()->HasField(request, field)) return nullptr;
+  std::unique_ptr<google::protobuf::Message> copy(request.New());
+  copy->CopyFrom(request);
+  copy->GetReflection()->SetString(copy.get(), field, NewRequestId());
+  return copy;
 }
 
 }  // namespace
@@ -196,6 +207,19 @@ void Client::RunTasks() {
     task();
     lock.lock();
   }
+}
+
+Error Client::Call(const google::protobuf::Message& request, google::protobuf::Message* response, const CallOptions& options) {
+  const ApiMethod* method = ApiMethodOf(request);
+  if (method == nullptr || method->output_type() != response->GetDescriptor() || method->client_streaming() || method->server_streaming()) {
+    return Error(ErrorCode::kInvalidArgument, reasons::kInvalidArgument, Retry::kNever,
+                 "no unary method takes " + request.GetTypeName() + " and returns " + response->GetTypeName());
+  }
+  const std::unique_ptr<google::protobuf::Message> identified = WithRequestId(request);
+  const google::protobuf::Message& sent = identified == nullptr ? request : *identified;
+  CallOptions declared = options;
+  declared.idempotent = options.idempotent && IsIdempotent(*method, sent);
+  return Call(PathOf(*method), sent, response, declared);
 }
 
 Error Client::Call(const std::string& method, const google::protobuf::MessageLite& request, google::protobuf::MessageLite* response,

@@ -2,7 +2,7 @@
 //
 //   Client client({.brokers = {"a:9650", "b:9650"}});
 //   v1::GetHealthResponse health;
-//   Error error = client.Call("/flotilla.v1.ClusterService/GetHealth", v1::GetHealthRequest(), &health);
+//   Error error = client.Call(v1::GetHealthRequest(), &health);
 //
 // Producers and consumers are made on a client and share its connections, one per node. Any thread. Outlives them.
 #pragma once
@@ -27,8 +27,9 @@
 #include "storage/base/clock.h"
 
 namespace google::protobuf {
+class Message;
 class MessageLite;
-}
+}  // namespace google::protobuf
 
 namespace flotilla::client {
 
@@ -86,6 +87,9 @@ class Client {
 
   // Waits for the answer. Goes on to the next broker while an error allows it and time is left; UNREACHABLE, with all that
   // were tried, as soon as none of them can be connected to.
+  // The request's type selects the method, whose proto says whether the call is idempotent. A request that can have a request_id gets one.
+  Error Call(const google::protobuf::Message& request, google::protobuf::Message* response, const CallOptions& options = {});
+  // The same for "/flotilla.v1.AdminService/CreateTopic". Only `options` says whether the call is idempotent.
   Error Call(const std::string& method, const google::protobuf::MessageLite& request, google::protobuf::MessageLite* response,
              const CallOptions& options = {});
 

@@ -67,7 +67,7 @@ Error CompactedTopic::Scan(std::string_view prefix, const std::function<bool(con
   request.set_stale_ok(options.stale_ok);
   do {
     v1::ScanResponse page;
-    if (Error error = client_.Call("/flotilla.v1.ConsumeService/Scan", request, &page); !error.ok()) return error;
+    if (Error error = client_.Call(request, &page); !error.ok()) return error;
     for (const v1::StoredRecord& record : page.records()) {
       if (!visit(KeyedRecordOf(record))) return {};
     }
@@ -91,9 +91,8 @@ Result<CompactedTopic::Writer> CompactedTopic::TakeWriter() {
   if (const Result<int32_t> known = client_.PartitionCount(topic_); !known.ok()) return known.error();
   v1::InitProducerRequest request;
   request.mutable_topic()->set_name(topic_);
-  request.set_request_id(NewRequestId());
   v1::InitProducerResponse response;
-  if (Error error = client_.Call("/flotilla.v1.ProduceService/InitProducer", request, &response); !error.ok()) return error;
+  if (Error error = client_.Call(request, &response); !error.ok()) return error;
   return Writer{.producer_id = response.producer_id(), .epoch = response.producer_epoch(), .partition_count = response.partition_count()};
 }
 

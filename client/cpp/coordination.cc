@@ -13,7 +13,6 @@
 namespace flotilla::client {
 namespace {
 
-constexpr char kCoordination[] = "/flotilla.v1.CoordinationService/";
 constexpr Duration kTurn = std::chrono::seconds(1);
 // The timeout for a response, on top of the wait that the call asks for.
 constexpr Duration kAnswerWithin = std::chrono::seconds(2);
@@ -84,7 +83,7 @@ Error Lock::OpenSession() {
   request.set_owner(options_.owner.empty() ? ThisProcess() : options_.owner);
   v1::OpenSessionResponse response;
   const MonotonicTime sent = client_.clock().Now();
-  if (Error error = Attempt("OpenSession", request, &response, kAnswerWithin); !error.ok()) return error;
+  if (Error error = Attempt(request, &response, kAnswerWithin); !error.ok()) return error;
   session_ = response.session();
   valid_until_ = sent + TrustedPartOf(options_.ttl);
   renewer_ = std::thread([this] { KeepRenewing(); });
@@ -93,13 +92,13 @@ Error Lock::OpenSession() {
 
 Error Lock::AskTurn(const std::string* value, Duration wait) {
   if (Error error = session_.empty() ? OpenSession() : Error(); !error.ok()) return error;
-  const auto ask = [&](const char* method, auto request, auto response) {
+  const auto ask = [&](auto request, auto response) {
     request.set_name(name_);
     request.set_session(session_);
     request.set_try_once(wait <= Duration::zero());
     request.set_keep_place(wait > Duration::zero());
     request.set_max_wait_ms(FieldMillis(wait));
-    Error error = Attempt(method, request, &response, kTurn + kAnswerWithin);
+    Error error = Attempt(request, &response, kTurn + kAnswerWithin);
     token_ = response.token();
     return error;
   };
@@ -108,7 +107,7 @@ Error Lock::AskTurn(const std::string* value, Duration wait) {
   lock.set_permits(options_.permits);
   v1::CampaignRequest campaign;
   if (value != nullptr) campaign.set_value(*value);
-  Error error = value == nullptr ? ask("Lock", lock, v1::LockResponse()) : ask("Campaign", campaign, v1::CampaignResponse());
+  Error error = value == nullptr ? ask(lock, v1::LockResponse()) : ask(campaign, v1::CampaignResponse());
   const std::lock_guard guard(mutex_);
   if (error.ok()) error = LostLocked();
   granted_ = error.ok();
@@ -129,7 +128,7 @@ Lock::~Lock() {
   request.set_session(session_);
   v1::CloseSessionResponse response;
   const MonotonicTime give_up = std::min(valid_until_, client_.clock().Now() + 2 * kAnswerWithin);
-  while (!Attempt("CloseSession", request, &response, kTurn).ok() && client_.clock().Now() < give_up) {
+  while (!Attempt(request, &response, kTurn).ok() && client_.clock().Now() < give_up) {
     std::this_thread::sleep_for(kPauseAfterFailure);
   }
 }
@@ -148,7 +147,7 @@ void Lock::KeepRenewing() {
     if (timeout <= Duration::zero()) break;
     guard.unlock();
     v1::KeepAliveResponse response;
-    const Error error = Attempt("KeepAlive", request, &response, timeout);
+    const Error error = Attempt(request, &response, timeout);
     guard.lock();
     refusal_ = error;
     if (error.ok() && LostLocked().ok()) valid_until_ = sent + TrustedPartOf(options_.ttl);
@@ -189,15 +188,14 @@ Error Lock::RaiseFence(const std::string& topic) const {
   request.set_token(token_);
   request.mutable_topic()->set_name(topic);
   v1::RaiseFenceResponse response;
-  return client_.Call(std::string(kCoordination) + "RaiseFence", request, &response);
+  return client_.Call(request, &response);
 }
 
-Error Lock::Attempt(const char* method, const google::protobuf::MessageLite& request, google::protobuf::MessageLite* response,
-                    Duration timeout) {
+Error Lock::Attempt(const google::protobuf::Message& request, google::protobuf::Message* response, Duration timeout) {
   std::unique_lock guard(mutex_);
   const std::string address = address_;
   guard.unlock();
-  Error error = client_.Call(std::string(kCoordination) + method, request, response, {.timeout = timeout, .address = address});
+  Error error = client_.Call(request, response, {.timeout = timeout, .address = address});
   guard.lock();
   if (!error.ok() && error.retry() != Retry::kNever && address_ == address) address_ = BrokerAfter(client_, address);
   return error;

@@ -85,8 +85,7 @@ class Lock {
   void KeepRenewing();
   Error LostLocked() const;
   // One attempt on one broker. After a broker-specific failure, the next attempt goes to another broker.
-  Error Attempt(const char* method, const google::protobuf::MessageLite& request, google::protobuf::MessageLite* response,
-                Duration timeout);
+  Error Attempt(const google::protobuf::Message& request, google::protobuf::Message* response, Duration timeout);
 
   Client& client_;
   const LockOptions options_;

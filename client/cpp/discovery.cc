@@ -97,7 +97,7 @@ Error Discovery::Fetch(const std::optional<std::string>& topic, std::optional<Du
   if (topic) request.add_topics()->set_name(*topic);
   request.set_nodes_only(!topic);
   v1::GetMetadataResponse response;
-  Error error = client_.Call("/flotilla.v1.ClusterService/GetMetadata", request, &response, {.timeout = timeout});
+  Error error = client_.Call(request, &response, {.timeout = timeout});
   if (error.ok()) {
     client_.view().Learn(response);
     std::unique_lock lock(mutex_);

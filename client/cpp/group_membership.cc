@@ -12,8 +12,6 @@ namespace {
 using namespace group_support;  // NOLINT(google-build-using-namespace): shared by the two files of this class
 
 constexpr char kJoinGroup[] = "/flotilla.v1.GroupService/JoinGroup";
-constexpr char kCommitOffsets[] = "/flotilla.v1.GroupService/CommitOffsets";
-constexpr char kLeaveGroup[] = "/flotilla.v1.GroupService/LeaveGroup";
 constexpr Duration kJoinWait = std::chrono::seconds(5);          // for a change
 constexpr Duration kSilenceMax = std::chrono::seconds(3);        // beyond that: the node may be frozen
 constexpr Duration kJoinAgain = std::chrono::milliseconds(100);  // after an answer that came at once and had no changes
@@ -55,7 +53,7 @@ Error GroupConsumerCore::Start() {
   v1::JoinGroupRequest request = JoinRequest();
   request.set_max_wait_ms(0);
   v1::JoinGroupResponse answer;
-  if (Error error = client_.Call(kJoinGroup, request, &answer); !error.ok()) return error;
+  if (Error error = client_.Call(request, &answer); !error.ok()) return error;
   // Else the other nodes are learned with the leaders of the partitions.
   if (answer.partitions().empty()) (void)MeetBrokers(client_);
   {
@@ -261,7 +259,7 @@ void GroupConsumerCore::CommitSome(std::unique_lock<std::mutex>& lock) {
     const Duration timeout = stop_until_ ? std::min<Duration>(kCommitTimeout, *stop_until_ - now) : kCommitTimeout;
     lock.unlock();
     v1::CommitOffsetsResponse response;
-    const Error error = client_.Call(kCommitOffsets, request, &response, {.timeout = timeout});
+    const Error error = client_.Call(request, &response, {.timeout = timeout});
     lock.lock();
     if (!OnCommitted(commits, error)) return;
   }
@@ -303,7 +301,7 @@ void GroupConsumerCore::Leave() {
   request.set_member(member_);
   v1::LeaveGroupResponse response;
   const Duration left = *stop_until_ - client_.clock().Now();
-  const Error ignored = client_.Call(kLeaveGroup, request, &response, {.timeout = std::max(left, kLeaveTimeoutMin)});  // its session ends
+  const Error ignored = client_.Call(request, &response, {.timeout = std::max(left, kLeaveTimeoutMin)});  // its session ends
 }
 
 }  // namespace flotilla::client

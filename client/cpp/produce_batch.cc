@@ -4,9 +4,9 @@
 #include <charconv>
 #include <string_view>
 
-#include "client/cpp/utf8.h"
 #include "client/cpp/wire_walk.h"
 #include "proto/partitioner.h"
+#include "storage/base/utf8.h"
 
 namespace flotilla::client {
 namespace {

@@ -45,9 +45,8 @@ Result<std::unique_ptr<Producer>> Producer::Open(Client& client, const ProducerO
   ProducerIdentity identity;
   if (options.idempotent) {
     v1::InitProducerRequest request;
-    request.set_request_id(NewRequestId());
     v1::InitProducerResponse response;
-    if (Error error = client.Call("/flotilla.v1.ProduceService/InitProducer", request, &response); !error.ok()) return error;
+    if (Error error = client.Call(request, &response); !error.ok()) return error;
     identity = {.producer_id = response.producer_id(), .epoch = response.producer_epoch()};
   }
   auto core = std::make_shared<ProducerCore>(client, options, *partitions, identity);

@@ -566,9 +566,8 @@ void ProducerCore::OnLeadersRefreshed(const Error& error) {
 void ProducerCore::AskForIdentity(size_t number) {
   client_.Post([weak = weak_from_this(), &client = client_, number] {
     v1::InitProducerRequest request;
-    request.set_request_id(NewRequestId());
     v1::InitProducerResponse response;
-    const Error error = client.Call("/flotilla.v1.ProduceService/InitProducer", request, &response);
+    const Error error = client.Call(request, &response);
     const auto core = weak.lock();
     if (!core) return;
     Todo todo;

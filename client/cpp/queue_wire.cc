@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "client/cpp/utf8.h"
+#include "storage/base/utf8.h"
 
 namespace flotilla::client {
 namespace {

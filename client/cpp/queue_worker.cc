@@ -12,15 +12,11 @@
 #include "client/cpp/broker_round.h"
 #include "client/cpp/group_support.h"
 #include "client/cpp/queue_wire.h"
-#include "client/cpp/utf8.h"
 #include "flotilla/v1/transaction.pb.h"
+#include "storage/base/utf8.h"
 
 namespace flotilla::client {
 namespace {
-
-constexpr char kTakeMethod[] = "/flotilla.v1.QueueService/Take";
-constexpr char kSettleMethod[] = "/flotilla.v1.QueueService/Settle";
-constexpr char kCommitJobMethod[] = "/flotilla.v1.TransactionService/Commit";
 
 constexpr int32_t kParallelMax = 10'000;
 constexpr Duration kJobLeaseMin = std::chrono::milliseconds(100);
@@ -139,7 +135,7 @@ Error QueueWorker::TakeOnce(Guard& guard, v1::TakeRequest& request) {
   guard.unlock();
   const Duration timeout = kTakeWait + std::min(client_.options().call_timeout, client_.options().attempt_timeout);
   v1::TakeResponse response;
-  Error error = client_.Call(kTakeMethod, request, &response, {.timeout = timeout});
+  Error error = client_.Call(request, &response, {.timeout = timeout});
   guard.lock();
   if (!error.ok()) {
     Requeue(std::move(sent));
@@ -256,7 +252,7 @@ std::optional<JobOutcome> QueueWorker::Handle(Lease& lease) {
 // After an unknown outcome it is safe to retry the job: either the commit or the retry takes effect, never both.
 std::optional<JobOutcome> QueueWorker::Commit(const Job& job, const v1::CommitRequest& request) {
   v1::CommitResponse response;
-  if (const Error error = client_.Call(kCommitJobMethod, request, &response); !error.ok()) {
+  if (const Error error = client_.Call(request, &response); !error.ok()) {
     if (IsMisconfigured(error)) {
       const std::lock_guard lock(mutex_);
       Stop(error);
@@ -300,7 +296,7 @@ Error QueueWorker::SettleOnce(Guard& guard, Duration timeout) {
   for (const PendingOutcome& pending : sent) *request.add_outcomes() = pending.outcome;
   guard.unlock();
   v1::SettleResponse response;
-  Error error = client_.Call(kSettleMethod, request, &response, {.timeout = timeout});
+  Error error = client_.Call(request, &response, {.timeout = timeout});
   guard.lock();
   if (error.ok()) {
     ApplyResults(sent, response.results());

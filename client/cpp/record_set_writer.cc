@@ -11,11 +11,12 @@ namespace {
 using Coded = google::protobuf::io::CodedOutputStream;
 
 // Tags of one byte: the number of the field << 3 | the wire type.
-constexpr char kRecordTag = 1 << 3 | 2;     // RecordSet.records
-constexpr char kKeyTag = 1 << 3 | 2;        // Record.key
-constexpr char kValueTag = 2 << 3 | 2;      // Record.value
-constexpr char kHeaderTag = 3 << 3 | 2;     // Record.headers
-constexpr char kTimestampTag = 4 << 3 | 0;  // Record.timestamp_ms
+constexpr char kRecordTag = 1 << 3 | 2;       // RecordSet.records
+constexpr char kKeyTag = 1 << 3 | 2;          // Record.key
+constexpr char kValueTag = 2 << 3 | 2;        // Record.value
+constexpr char kHeaderTag = 3 << 3 | 2;       // Record.headers
+constexpr char kTimestampTag = 4 << 3 | 0;    // Record.timestamp_ms
+constexpr char kNoTimestampTag = 5 << 3 | 0;  // Record.no_timestamp
 constexpr char kHeaderKeyTag = 1 << 3 | 2;
 constexpr char kHeaderValueTag = 2 << 3 | 2;
 constexpr char kHeaderNullTag = 3 << 3 | 0;
@@ -29,8 +30,8 @@ size_t SizeOfHeader(const HeaderView& header) {
 }
 
 // Of the record alone, without the tag and length in front of it.
-size_t SizeOfRecord(const RecordView& record) {
-  size_t size = 0;
+size_t SizeOfRecord(const RecordView& record, bool no_timestamp) {
+  size_t size = no_timestamp ? 2 : 0;
   if (record.key) size += SizeOfBytes(record.key->size());
   if (record.value) size += SizeOfBytes(record.value->size());
   for (const HeaderView& header : record.headers) size += SizeOfBytes(SizeOfHeader(header));
@@ -50,7 +51,7 @@ char* PutBytes(char* out, char tag, std::string_view bytes) {
 
 }  // namespace
 
-size_t EncodedSize(const RecordView& record) { return SizeOfBytes(SizeOfRecord(record)); }
+size_t EncodedSize(const RecordView& record, bool no_timestamp) { return SizeOfBytes(SizeOfRecord(record, no_timestamp)); }
 
 std::shared_ptr<ChunkPool::Chunk> ChunkPool::Take(size_t capacity) {
   std::unique_ptr<Chunk> chunk;
@@ -77,11 +78,11 @@ void ChunkPool::Return(std::unique_ptr<Chunk> chunk) {
   if ((kept_.size() + 1) * chunk_bytes_ <= kept_bytes_max_) kept_.push_back(std::move(chunk));
 }
 
-void RecordSetWriter::Append(const RecordView& record, size_t encoded_size) {
+void RecordSetWriter::Append(const RecordView& record, size_t encoded_size, bool no_timestamp) {
   if (size_ + encoded_size > chunk_->capacity) Grow(size_ + encoded_size);
   char* out = chunk_->bytes.get() + size_;
   *out++ = kRecordTag;
-  out = PutNumber(out, SizeOfRecord(record));
+  out = PutNumber(out, SizeOfRecord(record, no_timestamp));
   if (record.key) out = PutBytes(out, kKeyTag, *record.key);
   if (record.value) out = PutBytes(out, kValueTag, *record.value);
   for (const HeaderView& header : record.headers) {
@@ -97,7 +98,11 @@ void RecordSetWriter::Append(const RecordView& record, size_t encoded_size) {
   }
   if (record.timestamp_ms) {
     *out++ = kTimestampTag;
-    PutNumber(out, static_cast<uint64_t>(*record.timestamp_ms));
+    out = PutNumber(out, static_cast<uint64_t>(*record.timestamp_ms));
+  }
+  if (no_timestamp) {
+    *out++ = kNoTimestampTag;
+    PutNumber(out, 1);
   }
   size_ += encoded_size;
   ++records_;

@@ -12,8 +12,8 @@
 
 namespace flotilla::client {
 
-// How many bytes the record adds to a set.
-size_t EncodedSize(const RecordView& record);
+// How many bytes the record adds to a set. `no_timestamp` is the field of flotilla.v1.Record.
+size_t EncodedSize(const RecordView& record, bool no_timestamp = false);
 
 // Memory that batches use again and again: fresh pages cost more than the copy into them. Any thread. Chunks may outlive it.
 class ChunkPool : public std::enable_shared_from_this<ChunkPool> {
@@ -42,8 +42,8 @@ class RecordSetWriter {
   RecordSetWriter(ChunkPool& pool, size_t expected_bytes, size_t full_bytes)
       : pool_(pool), full_bytes_(full_bytes), chunk_(pool.Take(expected_bytes)) {}
 
-  // `encoded_size` is EncodedSize(record).
-  void Append(const RecordView& record, size_t encoded_size);
+  // `encoded_size` is EncodedSize(record, no_timestamp).
+  void Append(const RecordView& record, size_t encoded_size, bool no_timestamp = false);
 
   size_t size() const { return size_; }
   int records() const { return records_; }

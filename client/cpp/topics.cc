@@ -11,9 +11,8 @@ Result<bool> CreateTopic(Client& client, const TopicOptions& options) {
   if (options.replication_factor) request.set_replication_factor(*options.replication_factor);
   if (options.compacted) (*request.mutable_config())["cleanup"] = "compact";
   for (const auto& [key, value] : options.config) (*request.mutable_config())[key] = value;
-  request.set_request_id(NewRequestId());
   v1::CreateTopicResponse response;
-  const Error error = client.Call("/flotilla.v1.AdminService/CreateTopic", request, &response);
+  const Error error = client.Call(request, &response);
   if (error.ok() || error.reason() == "TOPIC_EXISTS") return error.ok();
   return error;
 }

@@ -5,13 +5,12 @@
 
 #include "client/cpp/record_set_writer.h"
 #include "client/cpp/transactional_member.h"
-#include "client/cpp/utf8.h"
 #include "flotilla/v1/transaction.pb.h"
+#include "storage/base/utf8.h"
 
 namespace flotilla::client {
 namespace {
 
-constexpr char kCommitTransaction[] = "/flotilla.v1.TransactionService/Commit";
 // A Commit has at most 8 MiB, including the group's token.
 constexpr size_t kTransactionBytesMax = (size_t{8} << 20) - (size_t{64} << 10);
 constexpr size_t kTransactionItemsMax = 1000;
@@ -58,7 +57,7 @@ Error CollectWrites(const std::function<Error(Transaction&)>& body, v1::CommitRe
 
 Error CommitAtomicWrite(Client& client, const v1::CommitRequest& request) {
   v1::CommitResponse response;
-  Error error = client.Call(kCommitTransaction, request, &response);
+  Error error = client.Call(request, &response);
   if (error.ok() && !response.committed()) {
     return Error(ErrorCode::kFailedPrecondition, reasons::kFenced, Retry::kNever,
                  "the transaction was not committed: " + response.message());
@@ -72,7 +71,7 @@ Error CommitAtomicWrite(Client& client, const v1::CommitRequest& request) {
 // Whatever the outcome, the next poll starts at the committed offsets, so a rejected commit or a transient error is only logged.
 Error CommitBatch(Client& client, const v1::CommitRequest& request) {
   v1::CommitResponse response;
-  Error error = client.Call(kCommitTransaction, request, &response);
+  Error error = client.Call(request, &response);
   if (error.ok() && !response.committed()) {
     std::clog << "flotilla: group " << request.group() << ": a batch was not committed: " << response.message() << "\n";
   }

@@ -11,9 +11,6 @@
 namespace flotilla::client {
 namespace {
 
-constexpr char kPollMethod[] = "/flotilla.v1.GroupService/Poll";
-constexpr char kHeartbeatMethod[] = "/flotilla.v1.GroupService/Heartbeat";
-constexpr char kLeaveGroupMethod[] = "/flotilla.v1.GroupService/LeaveGroup";
 constexpr int32_t kPollWaitMs = 1000;
 constexpr Duration kPollRetryPause = std::chrono::milliseconds(200);
 constexpr Duration kLeaveCallTimeout = std::chrono::seconds(5);
@@ -44,13 +41,13 @@ TransactionalMember::~TransactionalMember() {
   request_.set_paused(true);
   request_.set_max_wait_ms(0);
   v1::PollResponse empty;
-  if (!client_.Call(kPollMethod, request_, &empty, {.timeout = kLeaveCallTimeout}).ok() || !options_.instance.empty()) return;
+  if (!client_.Call(request_, &empty, {.timeout = kLeaveCallTimeout}).ok() || !options_.instance.empty()) return;
   v1::LeaveGroupRequest leave;
   leave.set_group(options_.group);
   leave.set_member(member_);
   leave.set_done(empty.token());
   v1::LeaveGroupResponse left;
-  (void)client_.Call(kLeaveGroupMethod, leave, &left, {.timeout = kLeaveCallTimeout});
+  (void)client_.Call(leave, &left, {.timeout = kLeaveCallTimeout});
 }
 
 Result<v1::PollResponse> TransactionalMember::Poll() {
@@ -58,7 +55,7 @@ Result<v1::PollResponse> TransactionalMember::Poll() {
   polled_at_ = start;
   request_.set_done(token_);
   v1::PollResponse response;
-  if (Error error = client_.Call(kPollMethod, request_, &response); !error.ok()) {
+  if (Error error = client_.Call(request_, &response); !error.ok()) {
     if (!failing_since_) failing_since_ = start;
     if (GivesUp(error)) return error;
     std::this_thread::sleep_for(kPollRetryPause);
@@ -113,7 +110,7 @@ void TransactionalMember::SendHeartbeats(const std::stop_token& stop) {
     const Duration since_poll = client_.clock().Now() - polled_at_.load();
     if (since_poll < interval || since_poll > options_.handling_max) continue;
     v1::HeartbeatResponse response;
-    (void)client_.Call(kHeartbeatMethod, request, &response, {.timeout = interval});  // after an expiry the next poll rejoins
+    (void)client_.Call(request, &response, {.timeout = interval});  // after an expiry the next poll rejoins
   }
 }
 

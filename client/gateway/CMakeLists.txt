@@ -37,7 +37,7 @@ flotilla_library(
           cluster/produce_encoding.cc
           cluster/produce_streams.cc
   HEADERS messages
-  PUBLIC flotilla_client flotilla_gateway_net flotilla_messages)
+  PUBLIC flotilla_client flotilla_gateway_net flotilla_methods)
 
 add_subdirectory(http)
 add_subdirectory(kafka/wire)

@@ -10,9 +10,9 @@
 #include "client/gateway/config_schema.h"
 #include "client/gateway/net/logging.h"
 #include "client/text/text.h"
-#include "storage/service/text_form.h"
-#include "storage/service/values.h"
-#include "storage/service/yaml_document.h"
+#include "deploy/service/text_form.h"
+#include "deploy/service/values.h"
+#include "deploy/service/yaml_document.h"
 
 namespace flotilla::gateway {
 namespace {

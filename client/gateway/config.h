@@ -11,8 +11,8 @@
 #include "client/gateway/http/settings.h"
 #include "client/gateway/kafka/settings.h"
 #include "client/gateway/net/tls_context.h"
+#include "deploy/service/address.h"
 #include "storage/base/status.h"
-#include "storage/service/address.h"
 
 namespace flotilla::gateway {
 

@@ -7,7 +7,7 @@
 #include "client/cpp/client.h"
 #include "client/gateway/http/origin.h"
 #include "client/text/text.h"
-#include "storage/service/values.h"
+#include "deploy/service/values.h"
 
 namespace flotilla::gateway {
 namespace {

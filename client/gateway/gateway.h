@@ -13,7 +13,7 @@
 #include "client/gateway/http/server.h"
 #include "client/gateway/kafka/server.h"
 #include "client/gateway/net/status_server.h"
-#include "storage/service/service_manager.h"
+#include "deploy/service/service_manager.h"
 
 namespace flotilla::gateway {
 

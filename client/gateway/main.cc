@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "client/gateway/gateway.h"
-#include "storage/service/grpc_tuning.h"
+#include "deploy/service/grpc_tuning.h"
 
 namespace flotilla::gateway {
 namespace {

@@ -8,8 +8,6 @@
 #include <cstdio>
 #include <ctime>
 
-#include "client/cpp/utf8.h"
-
 namespace flotilla::cli {
 namespace {
 
@@ -121,8 +119,6 @@ std::optional<int64_t> ParseWhole(std::string_view text) {
 
 }  // namespace
 
-bool IsUtf8(std::string_view bytes) { return client::IsUtf8(bytes); }
-
 std::string WrongUtf8(const std::string& text) { return IsUtf8(text) ? "" : "'" + Excerpt(text) + "' is not UTF-8"; }
 
 std::string ByteText(int64_t bytes) {
@@ -226,6 +222,10 @@ bool LacksTimeZone(std::string_view text) {
   return time && !time->zone_minutes && MillisOf(*time);
 }
 
+std::string CountText(int64_t count, std::string_view noun) {
+  return std::to_string(count) + " " + std::string(noun) + (count == 1 ? "" : "s");
+}
+
 std::string WrongTime(std::string_view text) {
   const std::string what = "'" + std::string(text) + "' ";
   const std::string forms = "use 2026-01-31T12:00:00Z, milliseconds since 1970, or -10m for ten minutes ago";
@@ -233,7 +233,7 @@ std::string WrongTime(std::string_view text) {
     const std::string digits(text);
     if (digits.size() == 8) {
       const std::string day = digits.substr(0, 4) + "-" + digits.substr(4, 2) + "-" + digits.substr(6);
-      if (const auto time = ParseCalendar(day); time && MillisOf(*time)) return what + "is no time; did you mean " + day + "?";
+      if (const auto time = ParseCalendar(day); time && MillisOf(*time)) return what + "is not a time; did you mean " + day + "?";
     }
     if (*number < kMillisMin && *number * 1000 >= kMillisMin) {
       return what + "would be " + TimeText(*number) + ", because times are milliseconds; did you mean " + digits + "000, which is " +
@@ -242,7 +242,7 @@ std::string WrongTime(std::string_view text) {
     return what + "is far from today when it counts milliseconds; " + forms;
   }
   if (const auto time = ParseCalendar(text); time && !MillisOf(*time)) return what + "does not exist in the calendar; " + forms;
-  return what + "is no time; " + forms;
+  return what + "is not a time; " + forms;
 }
 
 std::string Excerpt(std::string_view line, size_t bytes_max) {

@@ -8,15 +8,17 @@
 
 #include "storage/base/base64.h"
 #include "storage/base/clock.h"
+#include "storage/base/utf8.h"
 
 namespace flotilla::cli {
 
-bool IsUtf8(std::string_view bytes);
 // The error message for text that is not UTF-8. Empty: it is.
 std::string WrongUtf8(const std::string& text);
 
 // "1.5 MiB" without the space: "1.5MiB".
 std::string ByteText(int64_t bytes);
+// "1 job", "2 jobs".
+std::string CountText(int64_t count, std::string_view noun);
 // "2026-11-23T04:25:00.123Z".
 std::string TimeText(int64_t unix_ms);
 // How long, in two units at most: "3m20s", "2h05m", "450ms".

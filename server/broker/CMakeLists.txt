@@ -44,8 +44,12 @@ flotilla_library(
     cluster/replica_mover.cc
     coordinators/coordinator_log.cc
     coordinators/coordinator_registry.cc
+    coordinators/coordinator_router.cc
+    coordinators/lag_scan.cc
     coordinators/leadership_checks.cc
     coordinators/make_coordinators.cc
+    coordinators/request_rules.cc
+    coordinators/subscriptions.cc
     data/append_lane.cc
     data/commit_split.cc
     data/commit_writer.cc
@@ -79,11 +83,9 @@ flotilla_library(
     groups/group_rules.cc
     groups/group_stream.cc
     groups/joins.cc
-    groups/lag_scan.cc
     groups/offset_resolver.cc
     groups/polled_records.cc
     groups/polls.cc
-    groups/subscriptions.cc
     groups/topic_regex.cc
     locks/fence_calls.cc
     locks/key_watches.cc
@@ -120,7 +122,6 @@ flotilla_library(
     replicas/replicas.cc
     routing/authorizer.cc
     routing/call_board.cc
-    routing/coordinator_router.cc
     routing/retry.cc
     transactions/commit_handler.cc
     transactions/coordinator_client.cc
@@ -135,5 +136,5 @@ flotilla_library(
     wiring/cluster_life.cc
     wiring/member.cc
   HEADERS light
-  PUBLIC flotilla_groups flotilla_metadata flotilla_partition flotilla_locks flotilla_queues flotilla_transactions flotilla_errors flotilla_messages
+  PUBLIC flotilla_groups flotilla_metadata flotilla_partition flotilla_locks flotilla_queues flotilla_transactions flotilla_errors flotilla_methods
   PRIVATE flotilla_partitioner flotilla_produce_split flotilla_security ${FLOTILLA_RE2})

@@ -5,6 +5,7 @@
 #include <functional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "raft/node/transport.h"
@@ -48,6 +49,10 @@ class PeerNetwork : public raft::Transport {
   // executor, with the serialized response or why there is none. Errors that the other node answered keep their reason; when it
   // could not be reached (nothing was done) it is NO_LEADER, when the connection broke or time ran out OUTCOME_UNKNOWN.
   virtual void Call(const std::string& address, std::string_view method, std::string request, Duration timeout, PeerDone done) = 0;
+  // As Call with kForwardCall, but cheaper. A call that never reached the other node may also end with OUTCOME_UNKNOWN.
+  virtual void ForwardIdempotent(const std::string& address, std::string request, Duration timeout, PeerDone done) {
+    Call(address, kForwardCall, std::move(request), timeout, std::move(done));
+  }
   // In order per node. Answered or broken through the sink. Without a connection there is an attempt to make one, for as long as
   // the part's timeout, or connect_within; what cannot be sent by then, or is too much, is answered with NO_LEADER: nothing was done.
   virtual void Forward(NodeId to, ForwardRequest request) = 0;

@@ -2,8 +2,8 @@
 #include <algorithm>
 #include <set>
 
+#include "deploy/service/values.h"
 #include "server/config/schema.h"
-#include "storage/service/values.h"
 
 namespace flotilla::config {
 namespace {

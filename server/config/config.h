@@ -7,8 +7,8 @@
 #include <string>
 #include <vector>
 
+#include "deploy/service/address.h"
 #include "storage/base/clock.h"
-#include "storage/service/address.h"
 
 namespace flotilla::config {
 

@@ -11,10 +11,10 @@
 #include <cstring>
 #include <tuple>
 
+#include "deploy/service/text_form.h"
+#include "deploy/service/values.h"
+#include "deploy/service/yaml_document.h"
 #include "server/config/relations.h"
-#include "storage/service/text_form.h"
-#include "storage/service/values.h"
-#include "storage/service/yaml_document.h"
 
 extern char** environ;
 

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "storage/service/yaml_document.h"
+#include "deploy/service/yaml_document.h"
 
 namespace flotilla::config {
 namespace {

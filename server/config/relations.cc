@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <array>
 
-#include "storage/service/values.h"
+#include "deploy/service/values.h"
 
 namespace flotilla::config {
 namespace {

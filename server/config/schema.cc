@@ -4,8 +4,8 @@
 #include <array>
 #include <limits>
 
+#include "deploy/service/values.h"
 #include "storage/base/limits.h"
-#include "storage/service/values.h"
 
 namespace flotilla::config {
 namespace {

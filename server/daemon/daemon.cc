@@ -9,6 +9,7 @@
 #include <random>
 #include <utility>
 
+#include "deploy/service/http/http_server.h"
 #include "raft/node/thread_executor.h"
 #include "server/broker/wiring/broker.h"
 #include "server/daemon/admin_reset.h"
@@ -21,7 +22,6 @@
 #include "server/daemon/ticker.h"
 #include "server/errors/refusal.h"
 #include "server/feature_levels.h"
-#include "server/http/http_server.h"
 #include "server/metadata/records.h"
 #include "server/rpc/client/client_server.h"
 #include "server/rpc/client/port_probe.h"

@@ -1,8 +1,8 @@
 #include "server/daemon/library_settings.h"
 
+#include "deploy/service/grpc_tuning.h"
 #include "server/rpc/library_log.h"
 #include "server/rpc/socket_reads.h"
-#include "storage/service/grpc_tuning.h"
 
 namespace flotilla {
 

@@ -16,6 +16,7 @@
 #include <string>
 #include <utility>
 
+#include "deploy/service/service_manager.h"
 #include "server/config/load.h"
 #include "server/config/print.h"
 #include "server/daemon/admin_reset.h"
@@ -29,7 +30,6 @@
 #include "server/daemon/reload.h"
 #include "server/daemon/stopped_node.h"
 #include "server/daemon/version.h"
-#include "storage/service/service_manager.h"
 
 namespace flotilla {
 namespace {

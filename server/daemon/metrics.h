@@ -5,13 +5,13 @@
 #include <optional>
 #include <string>
 
+#include "deploy/service/metrics.h"
+#include "deploy/service/readiness.h"
 #include "server/broker/wiring/broker.h"
 #include "server/daemon/last_failure.h"
 #include "server/rpc/client/client_server.h"
 #include "server/rpc/peer/peer_server.h"
 #include "storage/rocks/rocks_store.h"
-#include "storage/service/metrics.h"
-#include "storage/service/readiness.h"
 
 namespace flotilla {
 

@@ -10,11 +10,11 @@
 #include <thread>
 #include <vector>
 
+#include "deploy/service/metrics.h"
 #include "server/config/config.h"
 #include "server/rpc/credentials.h"
 #include "storage/base/clock.h"
 #include "storage/base/mutex.h"
-#include "storage/service/metrics.h"
 #include "storage/tls/key_watch.h"
 
 namespace flotilla {

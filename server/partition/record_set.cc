@@ -4,7 +4,7 @@
 #include <string>
 
 #include "server/errors/refusal.h"
-#include "server/partition/utf8.h"
+#include "storage/base/utf8.h"
 
 namespace flotilla::partition {
 namespace {

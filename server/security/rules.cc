@@ -223,17 +223,24 @@ constexpr Rule kRules[] = {
 };
 // NOLINTEND(bugprone-invalid-enum-default-initialization)
 
-// Null: the bytes do not decode.
-std::unique_ptr<Message> Decode(const Rule& rule, std::string_view bytes) {
+const google::protobuf::Descriptor* RequestTypeOf(const Rule& rule) {
   const std::string type = std::string(rule.call.substr(rule.call.find('/') + 1)) + "Request";
   const google::protobuf::DescriptorPool& pool = *google::protobuf::DescriptorPool::generated_pool();
   const google::protobuf::Descriptor* descriptor = pool.FindMessageTypeByName("flotilla.v1." + type);
   if (descriptor == nullptr) descriptor = pool.FindMessageTypeByName("flotilla.internal.v1." + type);
   CHECK(descriptor != nullptr) << type;
   // The raw form has the same fields, and leaves the records unparsed.
-  if (rule.call == "TransactionService/Commit") descriptor = internal::v1::RawCommitRequest::descriptor();
-  std::unique_ptr<Message> request(google::protobuf::MessageFactory::generated_factory()->GetPrototype(descriptor)->New());
+  return rule.call == "TransactionService/Commit" ? internal::v1::RawCommitRequest::descriptor() : descriptor;
+}
+
+// Null: the bytes do not decode.
+std::unique_ptr<Message> Decode(const Rule& rule, std::string_view bytes) {
+  std::unique_ptr<Message> request(google::protobuf::MessageFactory::generated_factory()->GetPrototype(RequestTypeOf(rule))->New());
   return request->ParseFromArray(bytes.data(), static_cast<int>(bytes.size())) ? std::move(request) : nullptr;
+}
+
+Status NotDecodable(const Rule& rule) {
+  return Status(Reason::kCorruptMessage, "the request of " + std::string(rule.call) + " does not decode");
 }
 
 void KeepOnlyNames(v1::ImportAccessRequest* request) {
@@ -343,12 +350,20 @@ const Rule* FindRule(std::string_view method) {
 }
 
 Result<std::set<Need>> NeedsOf(const metadata::Image& image, const Rule& rule, std::string_view request) {
+  if (rule.terms.front().action == Action::kNone) return std::set<Need>();
+  const std::unique_ptr<Message> message = Decode(rule, request);
+  return message == nullptr ? NotDecodable(rule) : NeedsOf(image, rule, *message);
+}
+
+Result<std::set<Need>> NeedsOf(const metadata::Image& image, const Rule& rule, const Message& request) {
   std::set<Need> needs;
   if (rule.terms.front().action == Action::kNone) return needs;
-  const std::unique_ptr<Message> message = Decode(rule, request);
-  if (message == nullptr) return Status(Reason::kCorruptMessage, "the request of " + std::string(rule.call) + " does not decode");
+  // A handler may parse a request as another message with the same encoding.
+  const bool converts = request.GetDescriptor() != RequestTypeOf(rule);
+  const std::unique_ptr<Message> converted = converts ? Decode(rule, request.SerializeAsString()) : nullptr;
+  if (converts && converted == nullptr) return NotDecodable(rule);
   for (const Term& term : rule.terms) {
-    if (term.action != Action::kNone) TermReader(image, term, &needs).Read(*message);
+    if (term.action != Action::kNone) TermReader(image, term, &needs).Read(converted ? *converted : request);
   }
   if (needs.size() <= limits::kNeedsMax) return needs;
   return Status(Reason::kLimitExceeded, "the request names more than " + std::to_string(limits::kNeedsMax) + " resources; name fewer")

@@ -12,6 +12,10 @@
 
 #include "server/security/permission.h"
 
+namespace google::protobuf {
+class Message;
+}  // namespace google::protobuf
+
 namespace flotilla::security {
 
 // Properties of a call.
@@ -71,6 +75,7 @@ const Rule* FindRule(std::string_view method);
 
 // CORRUPT_MESSAGE, LIMIT_EXCEEDED.
 Result<std::set<Need>> NeedsOf(const metadata::Image& image, const Rule& rule, std::string_view request);
+Result<std::set<Need>> NeedsOf(const metadata::Image& image, const Rule& rule, const google::protobuf::Message& request);
 
 // A request as the audit log records it.
 struct RequestText {

@@ -10,7 +10,7 @@ import confluent_kafka
 from calls import TIMEOUT_S
 from flotilla.v1 import security_pb2, security_pb2_grpc
 from gateway_scene import SecuredGatewayScene, consume, produce
-from kafka_wire import Api, array, byte_string, int8, string
+from kafka_wire import NO_TAGS, Api, array, byte_string, compact_array, compact_byte_string, compact_string, int8, int32, string
 from nodes import cli, wait_until
 from scene import main
 from scram import prove
@@ -108,6 +108,27 @@ class GatewaySecurityTest(SecuredGatewayScene):
 
         wait_until("the owner logs in before any wrong password is answered", logs_in_while_the_limit_is_reached)
         wait_until("the guesses are audited", lambda: self.audited(address="127.0.0.2", detail='a wrong password for "cal"'))
+
+    def test_a_first_scram_credential_creates_its_user_and_no_refusal_is_audited(self):
+        connection = self.raw_connection(certificate="root")
+        item = compact_string("newcomer") + int8(1) + int32(4096) + compact_byte_string(b"salt") + compact_byte_string(bytes(32)) + NO_TAGS
+
+        def audited():
+            events = self.security.ListAuditEvents(security_pb2.ListAuditEventsRequest(page_size=1000), timeout=TIMEOUT_S).events
+            return [str(event) for event in events if "newcomer" in str(event)]
+
+        for method in ("CreateUser", "UpdateUser"):
+            response = connection.call(Api.AlterUserScramCredentials, 0, compact_array([]) + compact_array([item]) + NO_TAGS, True)
+            response.take(5), response.string()  # one result
+            self.assertEqual(response.int16(), 0)
+            wait_until(f"{method} is audited", lambda: any(method in event for event in audited()))
+            wait_until("every node knows the user", lambda: self.is_user_known_everywhere("newcomer"))
+        self.assertEqual(len(audited()), 2, audited())
+
+    def is_user_known_everywhere(self, name):
+        stubs = [security_pb2_grpc.SecurityServiceStub(node.client.channel) for node in self.cluster.nodes]
+        pages = [stub.ListUsers(security_pb2.ListUsersRequest(), timeout=TIMEOUT_S) for stub in stubs]
+        return all(name in [user.name for user in page.users] for page in pages)
 
     def test_a_recorded_scram_exchange_does_not_log_in(self):
         self.create_user("dee")

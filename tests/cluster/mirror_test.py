@@ -478,6 +478,7 @@ class AccessTest(MirrorScene):
             self.assertIn("nothing was changed: " + problem, self.forward("promote --yes", status=6).stderr)
             self.assertIn(problem, self.forward("run --until-end", status=6).stderr)
             self.assertIn(problem, self.at_west_alone("status", status=9).stdout)
+            self.assertIn(problem, self.at_west_alone("promote --dry-run").stdout)
             said(self.attempt(self.east, f"acl revoke copier --deny describe,read {kind}:{name}"))
             self.forward("run --until-end")
             self.at_west_alone("status")

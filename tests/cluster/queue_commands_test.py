@@ -110,7 +110,7 @@ class QueueCommandsTest(GatewayScene):
         script = f'echo "{names} $(cat)"; [ $FLOTILLA_JOB_ATTEMPT = 2 ]'
         done = self.execute(self.worker("--retry-delay", "50ms", "--until-empty", "--", "sh", "-c", script))
         self.assertEqual(done.stdout.splitlines(), [f"{self.queue} {self.topic} 0 0 $(k) * {n} {n} value" for n in (1, 2)])
-        self.assertIn("1 jobs done, 1 attempts failed", done.stderr)
+        self.assertIn("1 job done, 1 attempt failed", done.stderr)
 
     def test_a_key_that_no_variable_can_hold_does_not_stop_the_worker(self):
         keys = [{"base64": "YQBi"}, "k" * 200_000]
@@ -276,9 +276,12 @@ class QueueCommandsTest(GatewayScene):
         self.flotilla(*create, "--if-not-exists")
         self.execute(self.worker("--order", "key", "--", "true"), code=5)
         self.assertRegex(self.flotilla("queue", "alter", self.queue, "--retry-delay", "2m", "--dry-run").stdout, r"retry-delay +2m\n")
-        self.assertIn("with 1 unfinished jobs", self.flotilla("queue", "delete", self.queue, "--dry-run").stderr)
+        self.assertIn("with 1 unfinished job;", self.flotilla("queue", "delete", self.queue, "--dry-run").stderr)
         self.assertIn("keeps retry-delay 90s", self.execute(self.worker("--retry-delay", "1s", "-n", "1", "--", "true")).stderr)
-        self.assertIn("no topic typo", self.flotilla("queue", "alter", self.queue, "--remove-topics", f"{self.topic},typo", "--yes").stderr)
+        remove = ("queue", "alter", self.queue, "--yes", "--remove-topics")
+        self.assertIn("no topic typo; nothing was changed", self.flotilla(*remove, f"{self.topic},typo", code=4).stderr)
+        self.execute(self.worker("--topics", "unmatched*", "--until-empty", "--", "true"))
+        self.assertIn(f"removed {self.topic}", self.flotilla(*remove, f"{self.topic},unmatched*").stderr)
         self.assertEqual(json.loads(self.flotilla("queue", "describe", self.queue, "--json").stdout)["topics"], [])
         self.flotilla("queue", "delete", self.queue, "--yes", "--force")
         self.flotilla("queue", "describe", self.queue, code=4)

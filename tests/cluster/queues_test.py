@@ -153,7 +153,7 @@ class DeadLetterAccessTest(AccessScene):
 
     def test_who_may_not_read_a_topic_cannot_choose_where_its_dead_letters_go(self):
         self.client.create_topic("wages")
-        self.client.create_topic("mine")
+        self.do("topic create mine --set transactions=true")
         grants = "alter queue:pay*", "read queue:pay*", "read topic:own*", "write topic:mine", "describe topic:wage*"
         owner = self.connect(self.make_user("owner", *grants))
         worker = self.connect(self.make_user("payer", "read queue:pay*", "read topic:wage*"))

@@ -11,7 +11,7 @@
 #include <string>
 #include <vector>
 
-#include "server/http/http_server.h"
+#include "deploy/service/http/http_server.h"
 #include "tests/fuzz/fuzz.h"
 
 using namespace flotilla;

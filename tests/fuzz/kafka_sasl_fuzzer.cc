@@ -1,7 +1,7 @@
 // Arbitrary bytes as a SASL PLAIN message, and as a bare token after SaslHandshake v0. The nodes parse SCRAM: see credentials_fuzzer.cc.
-#include "client/cpp/utf8.h"
 #include "client/gateway/kafka/sasl_messages.h"
 #include "client/gateway/kafka/wire/cluster_messages.h"
+#include "storage/base/utf8.h"
 #include "tests/fuzz/fuzz.h"
 
 using namespace flotilla;
@@ -10,7 +10,7 @@ using namespace flotilla::gateway;
 FLOTILLA_FUZZ(input) {
   if (const Result<kafka::PlainCredentials> credentials = kafka::ParsePlainMessage(input); credentials.ok()) {
     CHECK(!credentials->user.empty());
-    CHECK(client::IsUtf8(credentials->user));
+    CHECK(IsUtf8(credentials->user));
     CHECK(input.ends_with(credentials->user + '\0' + credentials->secret));
   }
   const wire::RequestFrame frame = kafka::BareTokenToRequest(Bytes(nullptr, input));

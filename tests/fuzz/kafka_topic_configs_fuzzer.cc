@@ -5,8 +5,8 @@
 #include <string>
 #include <vector>
 
-#include "client/cpp/utf8.h"
 #include "client/gateway/kafka/topic_configs.h"
+#include "storage/base/utf8.h"
 #include "tests/fuzz/fuzz.h"
 
 using namespace flotilla;
@@ -16,10 +16,10 @@ namespace {
 
 bool ApplyEdits(const std::vector<ConfigEdit>& edits, SettingValues& settings) {
   const client::Result<SettingsChange> change = TranslateConfigEdits(settings, edits);
-  CHECK(client::IsUtf8(change.error().message()));
+  CHECK(IsUtf8(change.error().message()));
   if (!change.ok()) return false;
   for (const auto& [name, value] : change->set) {
-    CHECK(client::IsUtf8(value));
+    CHECK(IsUtf8(value));
     settings[name] = value;
   }
   for (const std::string& name : change->unset) {

@@ -22,6 +22,7 @@ def plain_produce(broker, topic):
     yield "produce a truncated batch", broker.produce_batch(topic, record_batch(b"c")[:-2])
     yield "produce two batches for one partition", broker.produce_batch(topic, 2 * record_batch(b"c"))
     yield "produce a timestamp far ahead", broker.produce(topic, b"c", timestamp_ms=2 * TIMESTAMP_MS)
+    yield "produce without a timestamp", broker.produce(topic, b"d", timestamp_ms=-1)
     yield "read what was produced", broker.read(topic, 0)
 
 

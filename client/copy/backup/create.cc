@@ -91,7 +91,7 @@ class BackupCreator {
     for (const BackupSummary& other : earlier_) {
       if (other.cluster_id == *cluster_id) continue;
       return BackupError(client::ErrorCode::kFailedPrecondition, "OTHER_CLUSTER",
-                         "this place has backups of cluster " + other.cluster_id + ", and this is cluster " + *cluster_id +
+                         "this location has backups of cluster " + other.cluster_id + ", and this is cluster " + *cluster_id +
                              "; use another directory or prefix");
     }
     manifest_.set_sequence(earlier_.empty() ? 1 : earlier_.back().sequence + 1);

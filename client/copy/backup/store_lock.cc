@@ -40,7 +40,7 @@ Error StoreLock::Acquire() {
     if (store_time_ms_ - lock.modified_time_ms > kStoreLockStaleMs) {
       std::ignore = store_.Delete(lock.name);  // it is ignored anyway
     } else if (lock.name.starts_with(kLockFolder + other) && lock.name.ends_with(".lock")) {
-      return StoreLocked("`flotilla backup " + other + "` is running in this place; try again later. If it was killed, delete " +
+      return StoreLocked("`flotilla backup " + other + "` is running in this location; try again later. If it was killed, delete " +
                          lock.name + ", or wait an hour");
     }
   }

@@ -65,7 +65,7 @@ Result<std::vector<std::string>> BackupsToVerify(ObjectStore& store, const std::
   std::vector<std::string> ids;
   for (const BackupSummary& summary : catalog->backups) ids.push_back(summary.id);
   for (const DamagedManifest& damaged : catalog->damaged) ids.push_back(damaged.id);
-  if (ids.empty()) return BackupNotFound("this place has no backup");
+  if (ids.empty()) return BackupNotFound("this location has no backup");
   return ids;
 }
 

@@ -7,8 +7,8 @@
 #include <utility>
 
 #include "client/copy/commit_markers.h"
-#include "client/copy/flotilla_calls.h"
-#include "client/copy/flotilla_queues.h"
+#include "client/copy/flotilla/flotilla_calls.h"
+#include "client/copy/flotilla/flotilla_queues.h"
 #include "client/copy/holes.h"
 #include "client/copy/mirror/hidden_consumers.h"
 #include "client/copy/mirror/needed_grants.h"
@@ -338,6 +338,7 @@ std::string KnownLossText(const v1::Topic& topic, const std::optional<TopicStatu
     text += std::to_string(OffsetsBehind(ends, source_ends)) + " offsets are known to be missing; the source was last seen " +
             AgeText(report->source_time_ms(), now_ms) + ", and later records may be missing too; committed offsets " +
             (report->offsets_time_ms() == 0 ? "were never copied" : "are from " + AgeText(report->offsets_time_ms(), now_ms));
+    if (!report->offsets_problem().empty()) text += "\n  committed offsets are not current: " + report->offsets_problem();
     for (const v1::CopyHole& hole : HolesBetween(v1::COPY_HOLE_KIND_NOT_COPIED, ends, source_ends, now_ms))
       text += "\n  " + DescribeHole(hole);
   }

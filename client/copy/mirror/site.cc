@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "client/copy/clusters.h"
-#include "client/copy/flotilla_calls.h"
+#include "client/copy/flotilla/flotilla_calls.h"
 #include "flotilla/v1/consume.pb.h"
 #include "flotilla/v1/transaction.pb.h"
 
@@ -59,9 +59,8 @@ Result<v1::Topic> Site::SetMode(v1::Topic topic, v1::TopicMode mode, const std::
 Error Site::DeleteTopic(const v1::Topic& topic) {
   v1::DeleteTopicRequest request;
   *request.mutable_topic() = topic.topic();
-  request.set_request_id(client::NewRequestId());
   v1::DeleteTopicResponse response;
-  return client_.Call("/flotilla.v1.AdminService/DeleteTopic", request, &response);
+  return client_.Call(request, &response);
 }
 
 Result<std::vector<v1::PartitionDetails>> Site::ListPartitions(const TopicKey& topic) { return ListPartitionDetails(client_, topic); }
@@ -75,7 +74,7 @@ Result<int64_t> Site::AppendTimeAt(const TopicKey& topic, int32_t partition, int
   wanted.set_partition(partition);
   wanted.mutable_start()->set_offset(offset);
   v1::FetchResponse response;
-  if (Error error = client_.Call(kFetchMethod, request, &response); !error.ok()) return error;
+  if (Error error = client_.Call(request, &response); !error.ok()) return error;
   for (const v1::FetchedPartition& fetched : response.partitions()) {
     if (fetched.has_error() && fetched.error().reason() != v1::ERROR_REASON_OFFSET_OUT_OF_RANGE) return Error::From(fetched.error());
     if (!fetched.batches().empty() && fetched.batches(0).base_offset() <= offset) return fetched.batches(0).append_timestamp_ms();
@@ -95,8 +94,7 @@ Result<std::vector<v1::OpenTransaction>> Site::OpenTransactions(const TopicKey& 
   v1::ListTransactionsRequest request;
   *request.mutable_topic() = TopicRefOf(topic);
   v1::ListTransactionsResponse response;
-  if (Error error = ReadAllPages(client_, "/flotilla.v1.TransactionService/ListTransactions", request, &response); !error.ok())
-    return error;
+  if (Error error = ReadAllPages(client_, request, &response); !error.ok()) return error;
   for (const v1::TransactionDescription& listed : response.transactions()) {
     v1::OpenTransaction& open = by_id[listed.transaction_id()];
     open.set_transaction_id(listed.transaction_id());
@@ -114,7 +112,7 @@ Result<bool> Site::Abort(const v1::OpenTransaction& transaction) {
   request.set_transactional_id(transaction.transactional_id());
   request.set_transaction_id(transaction.transaction_id());
   v1::AbortTransactionResponse response;
-  Error error = client_.Call("/flotilla.v1.TransactionService/AbortTransaction", request, &response);
+  Error error = client_.Call(request, &response);
   if (error.reason() == "TRANSACTION_ENDED" || error.reason() == "TRANSACTION_NOT_FOUND") return false;
   if (!error.ok()) return error;
   return true;
@@ -128,7 +126,7 @@ Error Site::CheckGrants(const std::vector<v1::Grant>& needed) {
     v1::CheckAccessRequest request;
     while (next < needed.size() && request.batch_size() < kItemsPerRequestMax) *request.add_batch() = needed[next++];
     v1::CheckAccessResponse response;
-    if (Error error = client_.Call(kCheckAccessMethod, request, &response); !error.ok()) return error;
+    if (Error error = client_.Call(request, &response); !error.ok()) return error;
     if (response.batch_allowed_size() != request.batch_size()) return MalformedResponseError(kCheckAccessMethod);
     for (int i = 0; i < request.batch_size(); ++i) {
       if (!response.batch_allowed(i)) missing += (missing.empty() ? "" : ", ") + NeededGrantText(request.batch(i));

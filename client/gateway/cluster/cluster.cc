@@ -7,6 +7,7 @@
 #include <algorithm>
 
 #include "flotilla/v1/cluster.pb.h"
+#include "proto/methods.h"
 
 namespace flotilla::gateway {
 namespace {
@@ -20,18 +21,6 @@ constexpr Duration kRetryBackoffMax = std::chrono::milliseconds(500);
 constexpr Duration kStartupCallTimeout = std::chrono::seconds(2);
 constexpr Duration kStartupBackoff = std::chrono::milliseconds(200);
 
-std::string FindMethod(const google::protobuf::Descriptor* request, const google::protobuf::Descriptor* response) {
-  const google::protobuf::FileDescriptor* file = request->file();
-  for (int i = 0; i < file->service_count(); ++i) {
-    const google::protobuf::ServiceDescriptor* service = file->service(i);
-    for (int j = 0; j < service->method_count(); ++j) {
-      const google::protobuf::MethodDescriptor* method = service->method(j);
-      if (method->input_type() == request && method->output_type() == response) return "/" + service->full_name() + "/" + method->name();
-    }
-  }
-  return "";
-}
-
 client::Error NotReady(std::string_view reason, std::string message) {
   return client::Error(client::ErrorCode::kUnavailable, reason, client::Retry::kSafe, std::move(message));
 }
@@ -39,9 +28,10 @@ client::Error NotReady(std::string_view reason, std::string message) {
 }  // namespace
 
 RawRequest ToRawRequest(const google::protobuf::Message& request, const google::protobuf::Message& response) {
+  const ApiMethod* method = ApiMethodOf(request);
+  CHECK(method != nullptr && method->output_type() == response.GetDescriptor()) << request.GetTypeName() << " " << response.GetTypeName();
   RawRequest raw;
-  raw.method = FindMethod(request.GetDescriptor(), response.GetDescriptor());
-  CHECK(!raw.method.empty()) << "no method takes " << request.GetTypeName() << " and returns " << response.GetTypeName();
+  raw.method = PathOf(*method);
   raw.pieces.emplace_back(request.SerializeAsString());
   return raw;
 }

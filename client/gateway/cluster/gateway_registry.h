@@ -20,7 +20,7 @@
 
 #include "client/gateway/cluster/cluster.h"
 #include "client/gateway/net/port_monitor.h"
-#include "storage/service/address.h"
+#include "deploy/service/address.h"
 
 namespace flotilla::gateway {
 

@@ -59,7 +59,7 @@ client::Result<Bytes> ConvertToUtf8(const Bytes& body, Charset charset, size_t b
     else used = cli::AppendFromUtf16(step, charset == Charset::kUtf16Big, text);
     if (text.size() > bytes_max) return TooLarge("the request's body is too large in UTF-8", "http.max_body_size", bytes_max);
   }
-  if (!rest.empty() || !cli::IsUtf8(text)) return BadRequest("the body is not valid UTF-16, which its Content-Type declares");
+  if (!rest.empty() || !IsUtf8(text)) return BadRequest("the body is not valid UTF-16, which its Content-Type declares");
   return Bytes(std::move(text));
 }
 

@@ -4,11 +4,11 @@
 #include <optional>
 #include <utility>
 
-#include "client/cpp/utf8.h"
 #include "client/gateway/http/errors.h"
 #include "client/text/text.h"
 #include "flotilla/v1/security.pb.h"
 #include "storage/base/base64.h"
+#include "storage/base/utf8.h"
 #include "storage/tls/digests.h"
 
 namespace flotilla::gateway::web {
@@ -25,13 +25,13 @@ client::Result<v1::AuthenticateRequest> ParseAuthorization(std::string_view head
   const std::string scheme = cli::LowerCase(std::string(header.substr(0, space)));
   const std::string value = cli::TrimSpace(header.substr(space));
   v1::AuthenticateRequest credential;
-  if (scheme == "bearer" && !value.empty() && client::IsUtf8(value)) {
+  if (scheme == "bearer" && !value.empty() && IsUtf8(value)) {
     credential.set_bearer_token(value);
     return credential;
   }
   const std::string pair = scheme == "basic" ? FromBase64(value).value_or("") : "";
   const size_t colon = pair.find(':');
-  if (colon == 0 || colon == std::string::npos || colon + 1 == pair.size() || !client::IsUtf8(pair.substr(0, colon))) {
+  if (colon == 0 || colon == std::string::npos || colon + 1 == pair.size() || !IsUtf8(pair.substr(0, colon))) {
     return Unauthenticated("the Authorization header must be \"Bearer KEY\", or \"Basic\" with a user and a password");
   }
   credential.set_user(pair.substr(0, colon));
@@ -48,7 +48,7 @@ client::Result<v1::AuthenticateRequest> CredentialOf(const Request& request, con
   if (header) return ParseAuthorization(*header);
   v1::AuthenticateRequest credential;
   for (const std::string& name : request.certificate_names) {
-    if (settings.cluster_uses_tls && client::IsUtf8(name)) credential.add_certificate_names(name);
+    if (settings.cluster_uses_tls && IsUtf8(name)) credential.add_certificate_names(name);
   }
   return credential;
 }

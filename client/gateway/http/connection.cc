@@ -9,7 +9,7 @@
 
 #include "client/gateway/http/errors.h"
 #include "client/gateway/http/socket_writer.h"
-#include "storage/service/values.h"
+#include "deploy/service/values.h"
 
 namespace flotilla::gateway::web {
 namespace {

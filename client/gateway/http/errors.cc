@@ -4,11 +4,11 @@
 #include <chrono>
 #include <utility>
 
-#include "client/cpp/utf8.h"
 #include "client/text/text.h"
+#include "deploy/service/values.h"
 #include "flotilla/v1/errors.pb.h"
 #include "storage/base/base64.h"
-#include "storage/service/values.h"
+#include "storage/base/utf8.h"
 
 namespace flotilla::gateway::web {
 namespace {
@@ -104,9 +104,9 @@ std::string DetailOf(const client::Error& error) {
   detail.set_retry(v1::RETRY_IF_IDEMPOTENT);
   if (error.retry() == client::Retry::kSafe) detail.set_retry(v1::RETRY_SAFE);
   if (error.retry() == client::Retry::kNever) detail.set_retry(v1::RETRY_NEVER);
-  if (client::IsUtf8(error.message())) detail.set_message(std::string(error.message()));
+  if (IsUtf8(error.message())) detail.set_message(std::string(error.message()));
   for (const auto& [key, value] : error.metadata()) {
-    if (client::IsUtf8(key) && client::IsUtf8(value)) (*detail.mutable_metadata())[key] = value;
+    if (IsUtf8(key) && IsUtf8(value)) (*detail.mutable_metadata())[key] = value;
   }
   detail.set_retry_after_ms(std::chrono::ceil<std::chrono::milliseconds>(error.retry_after()).count());
   const std::string text = ToBase64(detail.SerializeAsString());

@@ -4,10 +4,10 @@
 #include <charconv>
 #include <utility>
 
-#include "client/cpp/utf8.h"
 #include "client/gateway/http/errors.h"
 #include "client/text/json_text.h"
 #include "client/text/text.h"
+#include "storage/base/utf8.h"
 
 namespace flotilla::gateway::web {
 namespace {
@@ -100,7 +100,7 @@ std::string MediaTypeOf(const Request& request) {
 }
 
 std::string JsonString(std::string_view text) {
-  const bool utf8 = client::IsUtf8(text);
+  const bool utf8 = IsUtf8(text);
   std::string json = "\"";
   for (const char c : text) {
     const auto byte = static_cast<unsigned char>(c);

@@ -8,8 +8,8 @@
 
 #include "client/cpp/error.h"
 #include "client/gateway/net/task.h"
+#include "deploy/service/address.h"
 #include "storage/base/bytes.h"
-#include "storage/service/address.h"
 
 namespace flotilla::gateway::web {
 

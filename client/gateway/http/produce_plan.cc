@@ -28,7 +28,7 @@ client::Result<std::string> EncodeAsRecordSet(cli::OwnedRecord owned) {
   if (owned.value) record.set_value(std::move(*owned.value));
   if (owned.timestamp_ms) record.set_timestamp_ms(*owned.timestamp_ms);
   for (auto& [name, value] : owned.headers) {
-    if (!cli::IsUtf8(name)) return BadRequest("the header name " + cli::WrongUtf8(name));
+    if (!IsUtf8(name)) return BadRequest("the header name " + cli::WrongUtf8(name));
     v1::Header& header = *record.add_headers();
     header.set_key(std::move(name));
     header.set_value_is_null(!value);

@@ -59,7 +59,7 @@ Task<client::Error> RecordRoutes::Handle(Context& context) {
     co_return MethodNotAllowed(context.request, route == RecordRoute::kRecords ? "GET, POST" : "GET");
   }
   const std::string& topic = context.target.segments[1];
-  if (!cli::IsUtf8(topic)) co_return BadRequest("the topic name " + cli::WrongUtf8(topic));
+  if (!IsUtf8(topic)) co_return BadRequest("the topic name " + cli::WrongUtf8(topic));
 
   State& state = *state_;
   if (produces) co_return co_await ServeProduce(state.services, state.queues, context, topic);

@@ -5,7 +5,7 @@
 #include <string_view>
 
 #include "client/gateway/http/context.h"
-#include "storage/service/metrics.h"
+#include "deploy/service/metrics.h"
 
 namespace flotilla::gateway::web {
 

@@ -9,7 +9,7 @@
 #include "client/gateway/http/errors.h"
 #include "client/gateway/net/http_syntax.h"
 #include "client/text/text.h"
-#include "storage/service/values.h"
+#include "deploy/service/values.h"
 
 namespace flotilla::gateway::web {
 namespace {

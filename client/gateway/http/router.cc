@@ -43,7 +43,7 @@ MatchedRoute MatchRoute(Target target, const std::vector<std::string>& base_path
   if (base_end == base_path.end()) path.erase(path.begin(), path_rest);
 
   MatchedRoute route;
-  if (path.size() == 2) route.method = FindApiMethod(path[0], path[1]);
+  if (path.size() == 2) route.method = FindApiMethod("/" + path[0] + "/" + path[1]);
   if (route.method != nullptr) route.kind = route.method->name() == "Login" ? RouteKind::kLogin : RouteKind::kCall;
   else if (!path.empty() && path[0] == "topics") route.kind = RouteKind::kTopics;
   else if (path.size() == 2 && path[0] == "api" && path[1] == "session") route.kind = RouteKind::kSession;

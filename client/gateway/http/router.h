@@ -7,7 +7,7 @@
 
 #include "client/gateway/http/authenticator.h"
 #include "client/gateway/http/context.h"
-#include "storage/service/metrics.h"
+#include "deploy/service/metrics.h"
 
 namespace flotilla::gateway::web {
 

@@ -14,7 +14,7 @@
 #include "client/gateway/http/backend.h"
 #include "client/gateway/http/settings.h"
 #include "client/gateway/net/listener.h"
-#include "storage/service/metrics.h"
+#include "deploy/service/metrics.h"
 
 namespace flotilla::gateway::web {
 

@@ -135,7 +135,9 @@ Duration RequestedWait(const ProtoMessage& call) {
 
 client::Result<CallOptions> CallOptionsOf(const Request& request, const Settings& settings, const ApiMethod& method,
                                           const ProtoMessage& call) {
-  CallOptions options{.timeout = settings.request_timeout, .wait = RequestedWait(call), .idempotent = IsIdempotent(method, call)};
+  CallOptions options{.timeout = settings.request_timeout,
+                      .wait = RequestedWait(call),
+                      .idempotent = IsReadOnly(method, call) || IsIdempotent(method, call)};
   const std::optional<std::string_view> header = FindField(request.headers, "connect-timeout-ms");
   if (!header) return options;
   const std::string text(*header);

@@ -2,7 +2,7 @@
 
 #include <string_view>
 
-#include "client/cpp/utf8.h"
+#include "storage/base/utf8.h"
 
 namespace flotilla::gateway::kafka {
 namespace {
@@ -142,7 +142,7 @@ v1::Action ActionOf(int8_t operation) {
 }
 
 Result<SubjectGrant> ToGrant(const Acl& acl) {
-  if (!client::IsUtf8(acl.principal) || !client::IsUtf8(acl.resource_name)) return UnmappedAcl("names must be UTF-8");
+  if (!IsUtf8(acl.principal) || !IsUtf8(acl.resource_name)) return UnmappedAcl("names must be UTF-8");
   const std::optional<std::string> subject = SubjectOf(acl.principal);
   if (!subject.has_value()) return UnmappedAcl("the principal must be User:NAME, User:* or Role:NAME");
   if (acl.host != kAclWildcard) return UnmappedAcl("ACLs for a single host are not supported; use the host *");

@@ -16,8 +16,8 @@
 #include "client/gateway/kafka/transaction_calls.h"
 #include "client/gateway/kafka/wire/offset_messages.h"
 #include "client/gateway/kafka/wire/transaction_messages.h"
+#include "deploy/service/values.h"
 #include "flotilla/v1/group.pb.h"
-#include "storage/service/values.h"
 
 namespace flotilla::gateway::kafka {
 namespace {

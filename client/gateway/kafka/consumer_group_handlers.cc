@@ -9,7 +9,6 @@
 #include <utility>
 #include <vector>
 
-#include "client/cpp/utf8.h"
 #include "client/gateway/kafka/authorized_operations.h"
 #include "client/gateway/kafka/group_calls.h"
 #include "client/gateway/kafka/group_fields.h"
@@ -19,6 +18,7 @@
 #include "client/gateway/kafka/wire/group_admin_messages.h"
 #include "client/gateway/kafka/wire/group_messages.h"
 #include "flotilla/v1/group.pb.h"
+#include "storage/base/utf8.h"
 
 namespace flotilla::gateway::kafka {
 namespace {
@@ -48,9 +48,9 @@ std::optional<wire::ConsumerGroupHeartbeatResponse> RefuseConsumerHeartbeat(Cont
   if (!IsValidGroupId(request.group_id))
     return FailedConsumerHeartbeat(Code::kInvalidRequest, "the group id is not 1 to 255 bytes of UTF-8");
   for (const std::string& text : {request.member_id, request.instance_id.value_or(""), request.rack_id.value_or("")}) {
-    if (!client::IsUtf8(text)) return FailedConsumerHeartbeat(Code::kInvalidRequest, "the member id, instance id or rack is not UTF-8");
+    if (!IsUtf8(text)) return FailedConsumerHeartbeat(Code::kInvalidRequest, "the member id, instance id or rack is not UTF-8");
   }
-  if (!client::IsUtf8(request.subscribed_topic_regex.value_or(""))) {
+  if (!IsUtf8(request.subscribed_topic_regex.value_or(""))) {
     return FailedConsumerHeartbeat(Code::kInvalidRegularExpression, "the regular expression is not UTF-8");
   }
   if (!request.server_assignor || *request.server_assignor == kUniformAssignor || *request.server_assignor == kRangeAssignor)

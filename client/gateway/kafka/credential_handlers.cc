@@ -7,10 +7,10 @@
 #include <vector>
 
 #include "client/cpp/client.h"
-#include "client/cpp/utf8.h"
 #include "client/gateway/kafka/admin_handlers.h"
 #include "client/gateway/kafka/wire/cluster_messages.h"
 #include "flotilla/v1/security.pb.h"
+#include "storage/base/utf8.h"
 
 namespace flotilla::gateway::kafka {
 namespace {
@@ -109,26 +109,29 @@ std::map<std::string, CredentialChange> PlanCredentialChanges(const wire::AlterU
     credential.set_iterations(upsertion.iterations);
     credential.set_salt(std::string(upsertion.salt.view()));
     credential.set_salted_password(std::string(upsertion.salted_password.view()));
-    if (upsertion.salted_password.empty() || !client::IsUtf8(upsertion.name)) {
+    if (upsertion.salted_password.empty() || !IsUtf8(upsertion.name)) {
       SetItemError(change.result, wire::ErrorCode::kUnacceptableCredential, "the salted password is empty, or the name is not UTF-8");
     }
   }
   return changes;
 }
 
-// As in Kafka, a user's first credential creates it.
-Task<client::Error> ChangeCredentials(Context& context, const std::string& user, v1::UpdateUserRequest& update) {
+// As in Kafka, a user's first credential creates it. A refused call is audited, so `visible` decides which call comes first.
+Task<client::Error> ChangeCredentials(Context& context, const std::string& user, const v1::ListUsersResponse& visible,
+                                      v1::UpdateUserRequest& update) {
+  if (std::ranges::count(visible.users(), user, &v1::User::name) == 0) {
+    v1::CreateUserRequest create;
+    create.set_user(user);
+    create.set_request_id(client::NewRequestId());
+    *create.mutable_scram_credentials() = update.scram_credentials();
+    v1::CreateUserResponse created;
+    const client::Error error = co_await context.Call(create, created);
+    if (error.reason() != "USER_EXISTS") co_return error;
+  }
   update.set_user(user);
   update.set_request_id(client::NewRequestId());
   v1::UpdateUserResponse updated;
-  const client::Error error = co_await context.Call(update, updated);
-  if (error.reason() != "USER_NOT_FOUND") co_return error;
-  v1::CreateUserRequest create;
-  create.set_user(user);
-  create.set_request_id(client::NewRequestId());
-  *create.mutable_scram_credentials() = update.scram_credentials();
-  v1::CreateUserResponse created;
-  co_return co_await context.Call(create, created);
+  co_return co_await context.Call(update, updated);
 }
 
 Task<wire::AlterUserScramCredentialsResponse> HandleAlterUserScramCredentials(Context& context,
@@ -137,11 +140,17 @@ Task<wire::AlterUserScramCredentialsResponse> HandleAlterUserScramCredentials(Co
   client::Result<CredentialsByUser> existing = CredentialsByUser();
   if (!level.ok()) existing = level;
   else if (!request.deletions.empty()) existing = co_await ListCredentials(context);
+  v1::ListUsersResponse visible;
+  if (existing.ok()) {
+    v1::ListUsersRequest list;
+    if (client::Error error = co_await CallForAllPages(context, list, visible); !error.ok()) existing = std::move(error);
+  }
   wire::AlterUserScramCredentialsResponse response;
   std::map<std::string, CredentialChange> changes = PlanCredentialChanges(request, existing.ok() ? *existing : CredentialsByUser());
   for (auto& [user, change] : changes) {
     client::Error error = existing.error();
-    if (error.ok() && change.result.error_code == wire::ErrorCode::kNone) error = co_await ChangeCredentials(context, user, change.call);
+    if (error.ok() && change.result.error_code == wire::ErrorCode::kNone)
+      error = co_await ChangeCredentials(context, user, visible, change.call);
     const bool invalid = error.reason() == client::reasons::kInvalidArgument;
     SetItemError(change.result, invalid ? wire::ErrorCode::kUnacceptableCredential : ToKafkaError(error, ErrorScope::kAdmin),
                  error.message());

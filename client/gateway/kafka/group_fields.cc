@@ -4,9 +4,9 @@
 #include <cstddef>
 
 #include "client/cpp/client.h"
-#include "client/cpp/utf8.h"
 #include "client/gateway/kafka/group_limits.h"
 #include "client/gateway/kafka/ids.h"
+#include "storage/base/utf8.h"
 
 namespace flotilla::gateway::kafka {
 namespace {
@@ -19,7 +19,7 @@ bool IsIdOfAtMost(std::string_view id, size_t bytes_max) {
 
 }  // namespace
 
-bool IsValidGroupId(std::string_view id) { return !id.empty() && id.size() <= kGroupIdBytesMax && client::IsUtf8(id); }
+bool IsValidGroupId(std::string_view id) { return !id.empty() && id.size() <= kGroupIdBytesMax && IsUtf8(id); }
 
 bool IsValidMemberId(std::string_view id) { return !id.empty() && IsIdOfAtMost(id, kMemberIdBytesMax); }
 
@@ -34,7 +34,7 @@ std::string NewMemberId(std::string_view client_id) {
 
 std::string StoredClientId(std::string_view client_id) {
   std::string_view stored = client_id.substr(0, kClientIdBytesMax);
-  while (!client::IsUtf8(stored)) stored.remove_suffix(1);
+  while (!IsUtf8(stored)) stored.remove_suffix(1);
   return std::string(stored);
 }
 

@@ -8,7 +8,6 @@
 #include <utility>
 #include <vector>
 
-#include "client/cpp/utf8.h"
 #include "client/gateway/kafka/group_calls.h"
 #include "client/gateway/kafka/group_fields.h"
 #include "client/gateway/kafka/handlers.h"
@@ -16,6 +15,7 @@
 #include "client/gateway/kafka/wire/consumer_protocol.h"
 #include "client/gateway/kafka/wire/group_messages.h"
 #include "flotilla/v1/group.pb.h"
+#include "storage/base/utf8.h"
 
 namespace flotilla::gateway::kafka {
 namespace {
@@ -53,8 +53,8 @@ wire::ErrorCode CheckJoinGroup(const wire::JoinGroupRequest& request) {
   if (request.session_timeout_ms <= 0) return wire::ErrorCode::kInvalidSessionTimeout;
   if (!request.member_id.empty() && !IsValidMemberId(request.member_id)) return wire::ErrorCode::kUnknownMemberId;
   if (!IsValidInstanceId(request.group_instance_id.value_or(""))) return wire::ErrorCode::kInvalidRequest;
-  const auto has_utf8_name = [](const wire::JoinGroupRequestProtocol& protocol) { return client::IsUtf8(protocol.name); };
-  const bool has_type = !request.protocol_type.empty() && client::IsUtf8(request.protocol_type);
+  const auto has_utf8_name = [](const wire::JoinGroupRequestProtocol& protocol) { return IsUtf8(protocol.name); };
+  const bool has_type = !request.protocol_type.empty() && IsUtf8(request.protocol_type);
   const bool has_protocols = !request.protocols.empty() && std::all_of(request.protocols.begin(), request.protocols.end(), has_utf8_name);
   return has_type && has_protocols ? wire::ErrorCode::kNone : wire::ErrorCode::kInconsistentGroupProtocol;
 }
@@ -188,7 +188,7 @@ v1::SyncClassicRequest ToSyncClassic(const wire::SyncGroupRequest& request) {
 }
 
 wire::ErrorCode CheckSyncGroup(const wire::SyncGroupRequest& request) {
-  const bool utf8 = client::IsUtf8(request.protocol_type.value_or("")) && client::IsUtf8(request.protocol_name.value_or(""));
+  const bool utf8 = IsUtf8(request.protocol_type.value_or("")) && IsUtf8(request.protocol_name.value_or(""));
   return utf8 ? CheckClassicMember(request) : wire::ErrorCode::kInconsistentGroupProtocol;
 }
 

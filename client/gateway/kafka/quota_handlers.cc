@@ -7,10 +7,10 @@
 #include <utility>
 
 #include "client/cpp/client.h"
-#include "client/cpp/utf8.h"
 #include "client/gateway/kafka/admin_handlers.h"
 #include "client/gateway/kafka/wire/quota_messages.h"
 #include "flotilla/v1/security.pb.h"
+#include "storage/base/utf8.h"
 
 namespace flotilla::gateway::kafka {
 namespace {
@@ -69,7 +69,7 @@ Result<v1::SetQuotaRequest> ToSetQuota(const wire::QuotaAlteration& alteration) 
     return InvalidQuota("Flotilla has quotas only for users, and none for client ids or addresses");
   }
   const std::optional<std::string>& user = alteration.entity.front().entity_name;
-  if (user == kDefaultQuotaUser || !client::IsUtf8(user.value_or(""))) return InvalidQuota("no user can have this name");
+  if (user == kDefaultQuotaUser || !IsUtf8(user.value_or(""))) return InvalidQuota("no user can have this name");
   v1::SetQuotaRequest call;
   call.set_user(user.value_or(kDefaultQuotaUser));
   for (const wire::QuotaOperation& operation : alteration.ops) {

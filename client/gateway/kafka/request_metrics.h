@@ -5,7 +5,7 @@
 #include <map>
 #include <string_view>
 
-#include "storage/service/latency_histogram.h"
+#include "deploy/service/latency_histogram.h"
 
 namespace flotilla::gateway::kafka {
 

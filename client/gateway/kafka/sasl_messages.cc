@@ -4,9 +4,9 @@
 #include <cstdint>
 #include <utility>
 
-#include "client/cpp/utf8.h"
 #include "client/gateway/kafka/wire/cluster_messages.h"
 #include "storage/base/coding.h"
+#include "storage/base/utf8.h"
 
 namespace flotilla::gateway::kafka {
 namespace {
@@ -36,7 +36,7 @@ Result<PlainCredentials> ParsePlainMessage(std::string_view message) {
   const std::string_view user = message.substr(0, message.find('\0'));
   const std::string_view secret = message.substr(user.size() + 1);
   if (user.empty() || secret.empty()) return InvalidPlainMessage("needs a user name and a password");
-  if (!client::IsUtf8(user)) return InvalidPlainMessage("has a user name that is not UTF-8");
+  if (!IsUtf8(user)) return InvalidPlainMessage("has a user name that is not UTF-8");
   if (!authorization_id.empty() && authorization_id != user) return InvalidPlainMessage("has an authorization id other than its user");
   return PlainCredentials{.user = std::string(user), .secret = std::string(secret)};
 }

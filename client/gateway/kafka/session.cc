@@ -7,10 +7,10 @@
 #include <span>
 #include <utility>
 
-#include "client/cpp/utf8.h"
 #include "client/gateway/kafka/limits.h"
 #include "client/gateway/kafka/sasl_messages.h"
 #include "flotilla/v1/security.pb.h"
+#include "storage/base/utf8.h"
 
 namespace flotilla::gateway::kafka {
 namespace {
@@ -91,7 +91,7 @@ Task<void> Session::AuthenticateCertificate() {
   caller.address = config::ToString(connection_.peer);
   v1::AuthenticateRequest request;
   for (const std::string& name : socket_.peer_names()) {
-    if (client::IsUtf8(name)) request.add_certificate_names(name);
+    if (IsUtf8(name)) request.add_certificate_names(name);
   }
   v1::AuthenticateResponse response;
   Cluster& cluster = listener_.services.cluster;

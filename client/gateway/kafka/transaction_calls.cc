@@ -1,10 +1,10 @@
 #include "client/gateway/kafka/transaction_calls.h"
 
 #include "client/cpp/client.h"
-#include "client/cpp/utf8.h"
 #include "client/gateway/kafka/limits.h"
 #include "flotilla/v1/admin.pb.h"
 #include "flotilla/v1/transaction.pb.h"
+#include "storage/base/utf8.h"
 
 namespace flotilla::gateway::kafka {
 namespace {
@@ -49,7 +49,7 @@ Task<bool> StaysConnected(Context& context) {
 
 }  // namespace
 
-bool IsValidTransactionalId(std::string_view id) { return !id.empty() && id.size() <= kTransactionalIdBytesMax && client::IsUtf8(id); }
+bool IsValidTransactionalId(std::string_view id) { return !id.empty() && id.size() <= kTransactionalIdBytesMax && IsUtf8(id); }
 
 ProducerState ToProducerState(const v1::TransactionalProducer& producer) {
   return {.producer_id = producer.producer_id(),

@@ -9,7 +9,7 @@
 #include <stop_token>
 
 #include "client/gateway/net/wait.h"
-#include "storage/service/address.h"
+#include "deploy/service/address.h"
 
 namespace flotilla::gateway {
 

@@ -12,9 +12,9 @@
 
 #include "client/gateway/net/tls_context.h"
 #include "client/gateway/net/wait.h"
+#include "deploy/service/address.h"
 #include "storage/base/bytes.h"
 #include "storage/base/status.h"
-#include "storage/service/address.h"
 
 namespace flotilla::gateway {
 

@@ -5,7 +5,7 @@
 #include <string>
 
 #include "client/gateway/net/listener.h"
-#include "storage/service/pages.h"
+#include "deploy/service/pages.h"
 
 namespace flotilla::gateway {
 

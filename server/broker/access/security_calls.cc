@@ -71,7 +71,7 @@ class SecurityCalls final : public CallService {
   }
   template <typename Request>
   void Here(std::string_view method, void (SecurityCalls::*serve)(uint64_t, const Request&)) {
-    member_.board.Register<Request>(method, {.serve = std::bind_front(serve, this), .repeatable = true, .look = Look::kMonotonic});
+    member_.board.Register<Request>(method, {.serve = std::bind_front(serve, this), .look = Look::kMonotonic});
   }
 
   // --- Changes

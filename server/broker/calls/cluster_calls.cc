@@ -47,13 +47,12 @@ ClusterCalls::ClusterCalls(const MemberContext& member, Decisions& decisions, Gr
                            std::function<std::vector<std::string>()> warnings)
     : member_(member), decisions_(decisions), descriptions_(descriptions), warnings_(std::move(warnings)) {
   CallBoard& board = member_.board;
-  board.Register<v1::GetHealthRequest>(kGetHealth, {.serve = [this](uint64_t id, const auto&) { GetHealth(id); }, .repeatable = true});
-  board.Register<v1::GetMetadataRequest>(
-      "/flotilla.v1.ClusterService/GetMetadata",
-      {.serve = [this](uint64_t id, const auto& r) { GetMetadata(id, r); }, .repeatable = true, .look = Look::kCopy});
+  board.Register<v1::GetHealthRequest>(kGetHealth, {.serve = [this](uint64_t id, const auto&) { GetHealth(id); }});
+  board.Register<v1::GetMetadataRequest>("/flotilla.v1.ClusterService/GetMetadata",
+                                         {.serve = [this](uint64_t id, const auto& r) { GetMetadata(id, r); }, .look = Look::kCopy});
   board.Register<v1::RaiseFeatureLevelRequest>(
       "/flotilla.v1.ClusterService/RaiseFeatureLevel",
-      {.place = Place::kMetadataLeader, .serve = [this](uint64_t id, const auto& r) { RaiseFeatureLevel(id, r); }, .repeatable = true});
+      {.place = Place::kMetadataLeader, .serve = [this](uint64_t id, const auto& r) { RaiseFeatureLevel(id, r); }});
 }
 
 // --- Health

@@ -28,9 +28,8 @@ std::optional<NodeId> NodeOfSubscription(const std::string& id) {
 
 ConsumeCalls::ConsumeCalls(const MemberContext& member, Grant grant) : member_(member), grant_(std::move(grant)) {
   member_.board.Register<v1::ListOffsetsRequest>("/flotilla.v1.ConsumeService/ListOffsets",
-                                                 {.serve = [this](uint64_t id, const auto& r) { ListOffsets(id, r); }, .repeatable = true});
-  member_.board.Register<v1::GrantCreditRequest>(kGrantCredit,
-                                                 {.serve = [this](uint64_t id, const auto& r) { GrantCredit(id, r); }, .repeatable = true});
+                                                 {.serve = [this](uint64_t id, const auto& r) { ListOffsets(id, r); }});
+  member_.board.Register<v1::GrantCreditRequest>(kGrantCredit, {.serve = [this](uint64_t id, const auto& r) { GrantCredit(id, r); }});
 }
 
 ConsumeCalls::~ConsumeCalls() {

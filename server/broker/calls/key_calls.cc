@@ -137,10 +137,8 @@ ScanPage MergeScanPage(std::vector<ScanRecords::Record> records, std::optional<s
 
 KeyCalls::KeyCalls(const MemberContext& member, LeaderWaits& waits)
     : member_(member), waits_(waits), prefetch_(std::make_unique<partition::ScanPrefetchPool>()) {
-  member_.board.Register<v1::LookupRequest>(
-      kLookup, {.serve = [this](uint64_t id, const auto& r) { Lookup(id, r); }, .repeatable = true, .look = Look::kCopy});
-  member_.board.Register<v1::ScanRequest>(
-      kScan, {.serve = [this](uint64_t id, const auto& r) { Scan(id, r); }, .repeatable = true, .look = Look::kCopy});
+  member_.board.Register<v1::LookupRequest>(kLookup, {.serve = [this](uint64_t id, const auto& r) { Lookup(id, r); }, .look = Look::kCopy});
+  member_.board.Register<v1::ScanRequest>(kScan, {.serve = [this](uint64_t id, const auto& r) { Scan(id, r); }, .look = Look::kCopy});
 }
 
 KeyCalls::~KeyCalls() {

@@ -43,16 +43,13 @@ MoveCalls::MoveCalls(const MemberContext& member, Decisions& decisions, GroupDes
   board.Register<v1::CancelMoveRequest>("/flotilla.v1.AdminService/CancelMove",
                                         {.place = kPlace, .serve = [this](uint64_t id, const auto& r) { Cancel(id, r); }});
   board.Register<v1::ListMovesRequest>("/flotilla.v1.AdminService/ListMoves",
-                                       {.place = kPlace, .serve = [this](uint64_t id, const auto& r) { List(id, r); }, .repeatable = true});
-  // Not repeatable: the second time it is under way.
+                                       {.place = kPlace, .serve = [this](uint64_t id, const auto& r) { List(id, r); }});
   board.Register<v1::StartBalanceRequest>("/flotilla.v1.ClusterService/StartBalance",
                                           {.place = kPlace, .serve = [this](uint64_t id, const auto& r) { StartBalance(id, r); }});
-  board.Register<v1::GetBalanceRequest>(
-      "/flotilla.v1.ClusterService/GetBalance",
-      {.place = kPlace, .serve = [this](uint64_t id, const auto&) { GetBalance(id); }, .repeatable = true});
-  board.Register<v1::CancelBalanceRequest>(
-      "/flotilla.v1.ClusterService/CancelBalance",
-      {.place = kPlace, .serve = [this](uint64_t id, const auto&) { CancelBalance(id); }, .repeatable = true});
+  board.Register<v1::GetBalanceRequest>("/flotilla.v1.ClusterService/GetBalance",
+                                        {.place = kPlace, .serve = [this](uint64_t id, const auto&) { GetBalance(id); }});
+  board.Register<v1::CancelBalanceRequest>("/flotilla.v1.ClusterService/CancelBalance",
+                                           {.place = kPlace, .serve = [this](uint64_t id, const auto&) { CancelBalance(id); }});
 }
 
 // --- One by one

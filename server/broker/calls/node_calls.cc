@@ -40,16 +40,13 @@ Result<uint64_t> LastOf(const Page& page) {
 NodeCalls::NodeCalls(const MemberContext& member, Decisions& decisions, GroupDescriptions& descriptions)
     : member_(member), decisions_(decisions), descriptions_(descriptions), paces_(kPacesKept) {
   CallBoard& board = member_.board;
-  board.Register<v1::ListNodesRequest>(
-      "/flotilla.v1.ClusterService/ListNodes",
-      {.place = Place::kMetadataLeader, .serve = [this](uint64_t id, const auto& r) { List(id, r); }, .repeatable = true});
-  board.Register<v1::GetNodeRequest>(
-      "/flotilla.v1.ClusterService/GetNode",
-      {.place = Place::kMetadataLeader, .serve = [this](uint64_t id, const auto& r) { Get(id, r); }, .repeatable = true});
+  board.Register<v1::ListNodesRequest>("/flotilla.v1.ClusterService/ListNodes",
+                                       {.place = Place::kMetadataLeader, .serve = [this](uint64_t id, const auto& r) { List(id, r); }});
+  board.Register<v1::GetNodeRequest>("/flotilla.v1.ClusterService/GetNode",
+                                     {.place = Place::kMetadataLeader, .serve = [this](uint64_t id, const auto& r) { Get(id, r); }});
   board.Register<v1::CheckSafeToStopRequest>(
       "/flotilla.v1.ClusterService/CheckSafeToStop",
-      {.place = Place::kMetadataLeader, .serve = [this](uint64_t id, const auto& r) { CheckSafeToStop(id, r); }, .repeatable = true});
-  // Not repeatable: the second time there is no such node.
+      {.place = Place::kMetadataLeader, .serve = [this](uint64_t id, const auto& r) { CheckSafeToStop(id, r); }});
   board.Register<v1::RemoveNodeRequest>("/flotilla.v1.ClusterService/RemoveNode",
                                         {.place = Place::kMetadataLeader, .serve = [this](uint64_t id, const auto& r) { Remove(id, r); }});
   RegisterModeChange<v1::DrainNodeRequest, v1::DrainNodeResponse>("/flotilla.v1.ClusterService/DrainNode",
@@ -82,7 +79,7 @@ void NodeCalls::RegisterModeChange(std::string_view name, const metadata::Change
       member_.board.Answer(id, response, answer.version);
     });
   };
-  member_.board.Register<Request>(name, {.place = Place::kMetadataLeader, .serve = serve, .repeatable = true});
+  member_.board.Register<Request>(name, {.place = Place::kMetadataLeader, .serve = serve});
 }
 
 void NodeCalls::Remove(uint64_t id, const v1::RemoveNodeRequest& request) {

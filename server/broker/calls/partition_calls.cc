@@ -45,29 +45,24 @@ Result<GroupId> GroupOfProducers(const v1::DescribeProducersRequest& request, co
 PartitionCalls::PartitionCalls(const MemberContext& member, GroupDescriptions& descriptions)
     : member_(member), descriptions_(descriptions) {
   CallBoard& board = member_.board;
-  board.Register<v1::ListPartitionsRequest>(
-      "/flotilla.v1.AdminService/ListPartitions",
-      {.serve = [this](uint64_t id, const auto& r) { List(id, r); }, .repeatable = true, .look = Look::kCopy});
+  board.Register<v1::ListPartitionsRequest>("/flotilla.v1.AdminService/ListPartitions",
+                                            {.serve = [this](uint64_t id, const auto& r) { List(id, r); }, .look = Look::kCopy});
   board.Register<v1::TrimPartitionRequest>("/flotilla.v1.AdminService/TrimPartition",
                                            {.place = Place::kGroupLeader,
                                             .serve = [this](uint64_t id, const auto& r) { Trim(id, r); },
-                                            .group = GroupNamedBy<v1::TrimPartitionRequest>(member_.metadata),
-                                            .repeatable = true});
+                                            .group = GroupNamedBy<v1::TrimPartitionRequest>(member_.metadata)});
   board.Register<v1::DescribeProducersRequest>("/flotilla.v1.TransactionService/DescribeProducers",
                                                {.place = Place::kGroupLeader,
                                                 .serve = [this](uint64_t id, const auto& r) { DescribeProducers(id, r); },
-                                                .group = [this](const auto& r) { return GroupOfProducers(r, member_.image()); },
-                                                .repeatable = true});
+                                                .group = [this](const auto& r) { return GroupOfProducers(r, member_.image()); }});
   board.Register<v1::GetQuorumRequest>("/flotilla.v1.ClusterService/GetQuorum",
                                        {.place = Place::kGroupLeader,
                                         .serve = [this](uint64_t id, const auto& r) { Quorum(id, r); },
-                                        .group = GroupNamedBy<v1::GetQuorumRequest>(member_.metadata),
-                                        .repeatable = true});
+                                        .group = GroupNamedBy<v1::GetQuorumRequest>(member_.metadata)});
   board.Register<v1::TransferLeadershipRequest>("/flotilla.v1.ClusterService/TransferLeadership",
                                                 {.place = Place::kGroupLeader,
                                                  .serve = [this](uint64_t id, const auto& r) { TransferTo(id, r); },
-                                                 .group = GroupNamedBy<v1::TransferLeadershipRequest>(member_.metadata),
-                                                 .repeatable = false});
+                                                 .group = GroupNamedBy<v1::TransferLeadershipRequest>(member_.metadata)});
 }
 
 PartitionCalls::~PartitionCalls() {

@@ -8,7 +8,7 @@ namespace flotilla::broker {
 ReplicationCalls::ReplicationCalls(const MemberContext& member, Decisions& decisions) : member_(member), decisions_(decisions) {
   member_.board.Register<v1::SetReplicationFactorRequest>(
       "/flotilla.v1.AdminService/SetReplicationFactor",
-      {.place = Place::kMetadataLeader, .serve = [this](uint64_t id, const auto& r) { Set(id, r); }, .repeatable = true});
+      {.place = Place::kMetadataLeader, .serve = [this](uint64_t id, const auto& r) { Set(id, r); }});
 }
 
 void ReplicationCalls::Set(uint64_t id, const v1::SetReplicationFactorRequest& request) {

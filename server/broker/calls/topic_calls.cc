@@ -146,15 +146,12 @@ TopicCalls::TopicCalls(const MemberContext& member, Decisions& decisions, GroupD
   board.Register<v1::UpdateConfigRequest>(
       "/flotilla.v1.AdminService/UpdateConfig",
       {.place = Place::kMetadataLeader, .serve = [this](uint64_t id, const auto& r) { UpdateConfig(id, r); }});
-  board.Register<v1::GetTopicRequest>(
-      "/flotilla.v1.AdminService/GetTopic",
-      {.serve = [this](uint64_t id, const auto& r) { Get(id, r); }, .repeatable = true, .look = Look::kMonotonic});
-  board.Register<v1::ListTopicsRequest>(
-      "/flotilla.v1.AdminService/ListTopics",
-      {.serve = [this](uint64_t id, const auto& r) { List(id, r); }, .repeatable = true, .look = Look::kMonotonic});
-  board.Register<v1::GetConfigRequest>(
-      "/flotilla.v1.AdminService/GetConfig",
-      {.serve = [this](uint64_t id, const auto& r) { GetConfig(id, r); }, .repeatable = true, .look = Look::kMonotonic});
+  board.Register<v1::GetTopicRequest>("/flotilla.v1.AdminService/GetTopic",
+                                      {.serve = [this](uint64_t id, const auto& r) { Get(id, r); }, .look = Look::kMonotonic});
+  board.Register<v1::ListTopicsRequest>("/flotilla.v1.AdminService/ListTopics",
+                                        {.serve = [this](uint64_t id, const auto& r) { List(id, r); }, .look = Look::kMonotonic});
+  board.Register<v1::GetConfigRequest>("/flotilla.v1.AdminService/GetConfig",
+                                       {.serve = [this](uint64_t id, const auto& r) { GetConfig(id, r); }, .look = Look::kMonotonic});
 }
 
 // --- Changes

@@ -65,12 +65,21 @@ Coordinator& CoordinatorRegistry::CoordinatorOf(GroupId group) {
 }
 
 void CoordinatorRegistry::OnDropped(GroupId group, const Status& why) {
-  listener_.OnDropped(group, why);
   for (const auto& on_dropped : drop_listeners_) on_dropped(group, why);
 }
 
-raft::Tick CoordinatorRegistry::WaitUntil(uint64_t call, Duration wait) const {
-  const raft::Tick deadline = member_.board.DeadlineOf(call);
+void CoordinatorRegistry::WhenReady(PendingCall call, const Result<GroupId>& group, std::function<void(Coordinator&)> then) {
+  if (!group.ok()) return call.Fail(group.status());
+  if (call.cancelled()) return;
+  Coordinator& coordinator = CoordinatorOf(*group);
+  if (coordinator.current()) return then(coordinator);
+  coordinator.WhenReady([this, call, id = *group, serve = std::move(then)](const Status& loaded) {
+    loaded.ok() ? WhenReady(call, id, serve) : call.Fail(loaded);
+  });
+}
+
+raft::Tick CoordinatorRegistry::WaitUntil(PendingCall call, Duration wait) const {
+  const raft::Tick deadline = call.deadline();
   const raft::Tick margin = member_.time.Ticks(limits::kLongPollMargin);
   return std::min(member_.time.In(wait), deadline < margin ? 0 : deadline - margin);
 }

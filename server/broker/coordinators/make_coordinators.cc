@@ -3,7 +3,7 @@
 #include <string>
 
 #include "flotilla/internal/v1/group_state.pb.h"
-#include "server/broker/routing/coordinator_router.h"
+#include "server/broker/coordinators/coordinator_router.h"
 #include "server/coordinator/groups/limits.h"
 #include "server/metadata/topics.h"
 

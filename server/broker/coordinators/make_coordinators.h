@@ -1,4 +1,4 @@
-// Creates system/coordinators on the metadata leader, when the first call needs it (routing/coordinator_router.h).
+// Creates system/coordinators on the metadata leader, when the first call needs it (coordinators/coordinator_router.h).
 #pragma once
 
 #include "server/broker/routing/call_board.h"

@@ -78,66 +78,68 @@ groups::ClassicSync ClassicSyncOf(const v1::SyncClassicRequest& request, const m
 
 }  // namespace
 
-void GroupCalls::JoinClassic(uint64_t id, const v1::JoinClassicRequest& request) {
-  if (Status status = CheckJoinClassic(request); !status.ok()) return member_.board.Fail(id, status);
-  WithGroups(id, request.group(), [this, id, request](Coordinator& coordinator) { ServeJoinClassic(id, request, coordinator); });
+void GroupCalls::JoinClassic(const JoinClassicCall& call) {
+  if (Status status = CheckJoinClassic(call.request()); !status.ok()) return call.Fail(status);
+  WithGroups(call, &GroupCalls::ServeJoinClassic);
 }
 
-void GroupCalls::ServeJoinClassic(uint64_t id, const v1::JoinClassicRequest& request, Coordinator& coordinator) {
-  const Caller* caller = member_.board.CallerOf(id);
-  if (caller == nullptr) return;  // the call has timed out
-  const groups::ClassicJoin call = ClassicJoinOf(request, caller);
+void GroupCalls::ServeJoinClassic(const JoinClassicCall& call, Coordinator& coordinator) {
+  const v1::JoinClassicRequest& request = call.request();
+  const groups::ClassicJoin join = ClassicJoinOf(request, call.caller());
   if (Current(coordinator, request.group()) == nullptr && !request.new_member()) {
-    return FailWhenConfirmed(coordinator, id, groups::UnknownMember(request.group(), request.member()));
+    return coordinator.WhenConfirmed(call.Responder(groups::UnknownMember(request.group(), request.member())));
   }
   groups::ClassicGroup classic(coordinator.groups().Make(request.group()));
-  const Status status = request.reserve_only() ? classic.Reserve(call, coordinator.now()) : classic.Join(call, coordinator.now());
-  if (!status.ok()) return FailWhenConfirmed(coordinator, id, status);
-  if (request.reserve_only()) return AnswerWhenWritten(coordinator, id, v1::JoinClassicResponse());
+  const Status status = request.reserve_only() ? classic.Reserve(join, coordinator.now()) : classic.Join(join, coordinator.now());
+  if (!status.ok()) return coordinator.WhenConfirmed(call.Responder(status));
+  if (request.reserve_only()) return coordinator.WhenWritten(call.Responder(v1::JoinClassicResponse()));
   coordinator.WriteSoon();
-  classic_waits_.Add(coordinator.group(), request.group(), {.call = id, .caller = IdentityOf(request), .timeout = call.wait});
+  classic_waits_.Add(coordinator.group(), request.group(), {.call = call, .caller = IdentityOf(request), .timeout = join.wait});
   OnGroupChanged(coordinator.group(), request.group());
 }
 
-void GroupCalls::SyncClassic(uint64_t id, const v1::SyncClassicRequest& request) {
-  if (Status status = CheckSyncClassic(request); !status.ok()) return member_.board.Fail(id, status);
-  const auto serve = [this, id, request](Coordinator& coordinator) { ServeSyncClassic(id, request, coordinator); };
-  if (KnowsAssignedPartitions(request, member_.image())) return WithGroups(id, request.group(), serve);
+void GroupCalls::SyncClassic(const SyncClassicCall& call) {
+  if (Status status = CheckSyncClassic(call.request()); !status.ok()) return call.Fail(status);
+  if (KnowsAssignedPartitions(call.request(), member_.image())) return WithGroups(call, &GroupCalls::ServeSyncClassic);
   // A partition may just have been created through another node.
-  member_.board.SyncMetadata([this, id, group = request.group(), serve](const Status&) { WithGroups(id, group, serve); });
+  member_.board.SyncMetadata([this, call](const Status&) { WithGroups(call, &GroupCalls::ServeSyncClassic); });
 }
 
-void GroupCalls::ServeSyncClassic(uint64_t id, const v1::SyncClassicRequest& request, Coordinator& coordinator) {
-  if (member_.board.CallerOf(id) == nullptr) return;  // the call has timed out
+void GroupCalls::ServeSyncClassic(const SyncClassicCall& call, Coordinator& coordinator) {
+  const v1::SyncClassicRequest& request = call.request();
   groups::Group* group = Current(coordinator, request.group());
-  if (group == nullptr) return FailWhenConfirmed(coordinator, id, groups::UnknownMember(request.group(), request.member()));
-  const groups::ClassicSync call = ClassicSyncOf(request, member_.image());
-  const Status status = groups::ClassicGroup(*group).Sync(call, coordinator.now());
-  if (!status.ok()) return FailWhenConfirmed(coordinator, id, status);
+  if (group == nullptr) return coordinator.WhenConfirmed(call.Responder(groups::UnknownMember(request.group(), request.member())));
+  const groups::ClassicSync sync = ClassicSyncOf(request, member_.image());
+  const Status status = groups::ClassicGroup(*group).Sync(sync, coordinator.now());
+  if (!status.ok()) return coordinator.WhenConfirmed(call.Responder(status));
   const bool changed = group->changed();
   coordinator.WriteSoon();
   classic_waits_.Add(coordinator.group(), request.group(),
-                     {.call = id, .caller = call.from, .sync_generation = call.generation, .timeout = call.wait});
+                     {.call = call, .caller = sync.from, .sync_generation = sync.generation, .timeout = sync.wait});
   if (changed) OnGroupChanged(coordinator.group(), request.group());
 }
 
-void GroupCalls::HeartbeatClassic(uint64_t id, const v1::HeartbeatRequest& request) {
-  if (Status status = CheckFencedMember(IdentityOf(request), request.generation()); !status.ok()) return member_.board.Fail(id, status);
-  WithGroups(id, request.group(), [this, id, request](Coordinator& coordinator) {
-    groups::Group* group = Current(coordinator, request.group());
-    const Status status = group == nullptr
-                              ? groups::UnknownMember(request.group(), request.member())
-                              : groups::ClassicGroup(*group).Heartbeat(IdentityOf(request), request.generation(), coordinator.now());
-    status.ok() ? AnswerWhenWritten(coordinator, id, v1::HeartbeatResponse()) : FailWhenConfirmed(coordinator, id, status);
-  });
+void GroupCalls::HeartbeatClassic(const HeartbeatCall& call) {
+  if (Status status = CheckFencedMember(IdentityOf(call.request()), call.request().generation()); !status.ok()) return call.Fail(status);
+  WithGroups(call, &GroupCalls::ServeHeartbeatClassic);
 }
 
-void GroupCalls::LeaveMembers(uint64_t id, const v1::LeaveGroupRequest& request) {
-  if (Status status = CheckLeavingMembers(request); !status.ok()) return member_.board.Fail(id, status);
-  WithGroups(id, request.group(), [this, id, request](Coordinator& coordinator) { ServeLeaveMembers(id, request, coordinator); });
+void GroupCalls::ServeHeartbeatClassic(const HeartbeatCall& call, Coordinator& coordinator) {
+  const v1::HeartbeatRequest& request = call.request();
+  groups::Group* group = Current(coordinator, request.group());
+  const Status status = group == nullptr
+                            ? groups::UnknownMember(request.group(), request.member())
+                            : groups::ClassicGroup(*group).Heartbeat(IdentityOf(request), request.generation(), coordinator.now());
+  status.ok() ? coordinator.WhenWritten(call.Responder(v1::HeartbeatResponse())) : coordinator.WhenConfirmed(call.Responder(status));
 }
 
-void GroupCalls::ServeLeaveMembers(uint64_t id, const v1::LeaveGroupRequest& request, Coordinator& coordinator) {
+void GroupCalls::LeaveMembers(const LeaveGroupCall& call) {
+  if (Status status = CheckLeavingMembers(call.request()); !status.ok()) return call.Fail(status);
+  WithGroups(call, &GroupCalls::ServeLeaveMembers);
+}
+
+void GroupCalls::ServeLeaveMembers(const LeaveGroupCall& call, Coordinator& coordinator) {
+  const v1::LeaveGroupRequest& request = call.request();
   std::vector<groups::MemberIdentity> leaving;
   std::vector<Status> results;
   for (const v1::LeavingMember& member : request.members()) leaving.push_back(IdentityOf(member));
@@ -152,9 +154,7 @@ void GroupCalls::ServeLeaveMembers(uint64_t id, const v1::LeaveGroupRequest& req
     v1::LeaveResult& entry = *response.add_results();
     if (!result.ok()) *entry.mutable_error() = ToError(result);
   }
-  coordinator.WhenConfirmed([this, id, response](const Status& confirmed) {
-    confirmed.ok() ? member_.board.Answer(id, response) : member_.board.Fail(id, confirmed);
-  });
+  coordinator.WhenConfirmed(call.Responder(response));
 }
 
 }  // namespace flotilla::broker

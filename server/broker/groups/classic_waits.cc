@@ -12,8 +12,8 @@ namespace flotilla::broker {
 void ClassicWaits::Add(GroupId coordinator, const std::string& group, Wait wait) {
   const Key key{.coordinator = coordinator, .group = group, .member = wait.caller.member};
   const raft::Tick until = coordinators_.WaitUntil(wait.call, wait.timeout);
-  const uint64_t earlier = std::exchange(waits_[key], {.wait = std::move(wait), .until = until}).wait.call;
-  if (earlier != 0) member_.board.Fail(earlier, groups::RebalanceInProgress(group));
+  const PendingCall earlier = std::exchange(waits_[key], {.wait = std::move(wait), .until = until}).wait.call;
+  if (earlier) earlier.Fail(groups::RebalanceInProgress(group));
   MaybeRespond(key);
 }
 
@@ -31,25 +31,22 @@ void ClassicWaits::MaybeRespond(const Key& key) {
 template <typename Response>
 void ClassicWaits::RespondUnlessPending(const Key& key, const Result<Response>& response) {
   if (response.ok() && response->pending() && member_.time.now() < waits_.at(key).until) return;
-  const uint64_t call = waits_.extract(key).mapped().wait.call;
+  const PendingCall call = waits_.extract(key).mapped().wait.call;
   // The caller may have lost its permission during the wait.
-  const Status allowed = AuthorizeSubscription(member_, member_.board.PrincipalOf(call), key.group, {});
-  if (!allowed.ok()) return member_.board.Fail(call, allowed);
-  coordinators_.CoordinatorOf(key.coordinator).WhenConfirmed([this, call, response](const Status& confirmed) {
-    if (!confirmed.ok()) return member_.board.Fail(call, confirmed);
-    response.ok() ? member_.board.Answer(call, *response) : member_.board.Fail(call, response.status());
-  });
+  const Status allowed = AuthorizeSubscription(member_, call.principal(), key.group, {});
+  if (!allowed.ok()) return call.Fail(allowed);
+  coordinators_.CoordinatorOf(key.coordinator).WhenConfirmed(call.BytesResponder(Encoded(response)));
 }
 
 // The loops below collect first, because a response changes `waits_`.
 
 void ClassicWaits::OnDropped(GroupId coordinator, const Status& why) {
-  std::vector<uint64_t> calls;
+  std::vector<PendingCall> calls;
   std::erase_if(waits_, [&](const auto& entry) {
     if (entry.first.coordinator == coordinator) calls.push_back(entry.second.wait.call);
     return entry.first.coordinator == coordinator;
   });
-  for (const uint64_t call : calls) member_.board.Fail(call, why);
+  for (const PendingCall call : calls) call.Fail(why);
 }
 
 void ClassicWaits::OnGroupChanged(GroupId coordinator, const std::string& group) {

@@ -15,7 +15,7 @@ class ClassicWaits {
  public:
   // A call that the group has accepted.
   struct Wait {
-    uint64_t call = 0;
+    PendingCall call;
     groups::MemberIdentity caller;
     std::optional<int32_t> sync_generation = {};  // absent: the call is JoinClassic
     Duration timeout = {};

@@ -5,9 +5,9 @@
 #include <string>
 #include <utility>
 
+#include "server/broker/coordinators/subscriptions.h"
 #include "server/broker/groups/group_calls.h"
 #include "server/broker/groups/group_rules.h"
-#include "server/broker/groups/subscriptions.h"
 #include "server/coordinator/groups/assignment.h"
 #include "server/coordinator/groups/consumer_group.h"
 #include "server/coordinator/groups/group_errors.h"
@@ -91,25 +91,20 @@ void RecordGroupUsage(Authorizer& authorizer, Caller caller, const std::string& 
 
 }  // namespace
 
-void GroupCalls::ConsumerHeartbeat(uint64_t id, const v1::ConsumerHeartbeatRequest& request) {
-  if (Status status = CheckConsumerHeartbeat(request); !status.ok()) return member_.board.Fail(id, status);
-  if (Status status = CheckAssignor(request.assignor(), member_.image()); !status.ok()) return member_.board.Fail(id, status);
-  const auto serve = [this, id, request](Coordinator& coordinator) { ServeConsumerHeartbeat(id, request, coordinator); };
-  if (request.topics().names().empty() && request.topic_regex().empty()) return WithGroups(id, request.group(), serve);
+void GroupCalls::ConsumerHeartbeat(const ConsumerHeartbeatCall& call) {
+  const v1::ConsumerHeartbeatRequest& request = call.request();
+  if (Status status = CheckConsumerHeartbeat(request); !status.ok()) return call.Fail(status);
+  if (Status status = CheckAssignor(request.assignor(), member_.image()); !status.ok()) return call.Fail(status);
+  if (request.topics().names().empty() && request.topic_regex().empty()) return WithGroups(call, &GroupCalls::ServeConsumerHeartbeat);
   // A subscribed topic may just have been created through another node.
-  member_.board.SyncMetadata([this, id, group = request.group(), serve](const Status&) { WithGroups(id, group, serve); });
+  member_.board.SyncMetadata([this, call](const Status&) { WithGroups(call, &GroupCalls::ServeConsumerHeartbeat); });
 }
 
-void GroupCalls::ServeConsumerHeartbeat(uint64_t id, const v1::ConsumerHeartbeatRequest& request, Coordinator& coordinator) {
-  const Caller* caller = member_.board.CallerOf(id);
-  if (caller == nullptr) return;  // the call has timed out
-  const Result<v1::ConsumerHeartbeatResponse> response = ApplyConsumerHeartbeat(request, Caller(*caller), coordinator);
+void GroupCalls::ServeConsumerHeartbeat(const ConsumerHeartbeatCall& call, Coordinator& coordinator) {
+  const Result<v1::ConsumerHeartbeatResponse> response = ApplyConsumerHeartbeat(call.request(), Caller(*call.caller()), coordinator);
   // This also removes the members that have timed out, and lets pending calls take the partitions that the heartbeat has freed.
-  Current(coordinator, request.group());
-  coordinator.WhenConfirmed([this, id, response](const Status& confirmed) {
-    if (!confirmed.ok()) return member_.board.Fail(id, confirmed);
-    response.ok() ? member_.board.Answer(id, *response) : member_.board.Fail(id, response.status());
-  });
+  Current(coordinator, call.request().group());
+  coordinator.WhenConfirmed(call.Responder(response));
 }
 
 Result<v1::ConsumerHeartbeatResponse> GroupCalls::ApplyConsumerHeartbeat(const v1::ConsumerHeartbeatRequest& request, const Caller& caller,

@@ -7,22 +7,13 @@
 
 namespace flotilla::broker {
 
-Status AuthorizePartition(const MemberContext& member, const std::string& principal, const groups::PartitionId& partition) {
-  if (!member.authorizer.Enforces(principal) || member.image().FindTopic(partition.topic) == nullptr) return {};
-  const std::string id = partition.topic.ToString();
-  for (const security::Need& need : security::NeedsOf(member.image(), security::Action::kRead, {.name = "", .id = id})) {
-    FLOTILLA_RETURN_IF_ERROR(member.authorizer.Check(principal, need));
-  }
-  return {};
-}
-
 Status AuthorizeSubscription(const MemberContext& member, const std::string& principal, const std::string& group,
                              const std::vector<std::string>& topics) {
   if (!member.authorizer.Enforces(principal)) return {};
   v1::JoinGroupRequest join;
   join.set_group(group);
   join.mutable_topics()->Assign(topics.begin(), topics.end());
-  return member.authorizer.CheckCall(principal, "/flotilla.v1.GroupService/JoinGroup", join.SerializeAsString());
+  return member.authorizer.CheckCall(principal, "/flotilla.v1.GroupService/JoinGroup", join);
 }
 
 Status AuthorizeHeartbeat(const MemberContext& member, const std::string& principal, const groups::Group& group,

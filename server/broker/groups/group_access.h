@@ -5,13 +5,12 @@
 #include <string>
 #include <vector>
 
+#include "server/broker/coordinators/subscriptions.h"
 #include "server/broker/service/member_context.h"
 #include "server/coordinator/groups/group.h"
 
 namespace flotilla::broker {
 
-// The principal may read the partition's topic. A topic that no longer exists passes.
-Status AuthorizePartition(const MemberContext& member, const std::string& principal, const groups::PartitionId& partition);
 // The principal may join the group with these topics and patterns.
 Status AuthorizeSubscription(const MemberContext& member, const std::string& principal, const std::string& group,
                              const std::vector<std::string>& topics);

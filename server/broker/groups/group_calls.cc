@@ -22,7 +22,6 @@ namespace {
 using groups::Group;
 using groups::PartitionId;
 
-// Every group call is safe to repeat.
 constexpr CoordinatorService kGroupService{.client_prefix = "/flotilla.v1.GroupService/",
                                            .peer_prefix = "/flotilla.internal.v1.GroupService/"};
 constexpr Duration kLookupTimeout = std::chrono::seconds(1);
@@ -93,21 +92,37 @@ uint32_t LevelOfNames(const Request& request) {
   return KafkaLevelIf(IsWideGroupName(request.group()));
 }
 
+v1::ListGroupsResponse MergeGroupPages(size_t page_size, const std::vector<v1::ListGroupsResponse>& pages) {
+  std::map<std::string_view, const v1::GroupSummary*> by_name;
+  for (const v1::ListGroupsResponse& page : pages) {
+    for (const v1::GroupSummary& summary : page.groups()) by_name[summary.group()] = &summary;
+  }
+  v1::ListGroupsResponse response;
+  for (const auto& [name, summary] : by_name) {
+    if (static_cast<size_t>(response.groups_size()) == page_size) {
+      response.set_next_page_token(TokenAfter(response.groups().rbegin()->group()));
+      break;
+    }
+    *response.add_groups() = *summary;
+  }
+  return response;
+}
+
 }  // namespace
 
-template <typename Request>
-void GroupCalls::Register(std::string_view name, void (GroupCalls::*serve)(uint64_t, const Request&),
-                          CoordinatorRouter::Route<Request> route) {
+template <typename Handle>
+void GroupCalls::Register(std::string_view name, void (GroupCalls::*serve)(const Handle&), CoordinatorRouter::Route<Handle> route) {
+  using Request = Handle::Request;
   route.group = [this](const Request& request) { return coordinators_.GroupFor(request.group()); };
   route.serve = std::bind_front(serve, this);
   route.level = [own = route.level](const Request& request) { return std::max(own ? own(request) : 0U, LevelOfNames(request)); };
   router_.Register(name, std::move(route));
 }
 
-GroupCalls::GroupCalls(const MemberContext& member, raft::Executor& workers, Random random)
+GroupCalls::GroupCalls(const MemberContext& member, CoordinatorRegistry& coordinators, raft::Executor& workers)
     : member_(member),
       router_(kGroupService, member.board, member.metadata, member.time),
-      coordinators_(member_, random, *this),
+      coordinators_(coordinators),
       resolver_(member_, coordinators_),
       polls_(member_, workers, coordinators_, resolver_),
       joins_(member_, coordinators_, resolver_),
@@ -131,17 +146,17 @@ GroupCalls::GroupCalls(const MemberContext& member, raft::Executor& workers, Ran
   Register("GetGroup", &GroupCalls::Get);
   Register("ResetOffsets", &GroupCalls::Reset);
   Register("DeleteGroup", &GroupCalls::Delete);
-  member_.board.Register<v1::ListGroupsRequest>("/flotilla.v1.GroupService/ListGroups",
-                                                {.serve = [this](uint64_t id, const auto& request) { List(id, request); }});
-  router_.RegisterInternal<internal::v1::ListOwnGroupsRequest>(
-      "ListOwnGroups", {.group = [this](const auto& request) { return coordinators_.GroupFor(request.partition()); },
-                        .serve = std::bind_front(&GroupCalls::ListOwn, this)});
+  router_.RegisterLocal<ListGroupsCall>("ListGroups", std::bind_front(&GroupCalls::List, this));
+  router_.RegisterInternal<ListOwnCall>("ListOwnGroups",
+                                        {.group = [this](const auto& request) { return coordinators_.GroupFor(request.partition()); },
+                                         .serve = std::bind_front(&GroupCalls::ListOwn, this)});
+  coordinators_.AddDropListener(std::bind_front(&GroupCalls::OnDropped, this));
+  coordinators_.set_change_listener(std::bind_front(&GroupCalls::OnGroupChanged, this));
 }
 
 GroupCalls::~GroupCalls() = default;
 
 void GroupCalls::Tick() {
-  coordinators_.Tick();
   maintenance_.Tick();
   polls_.Tick();
   joins_.Tick();
@@ -151,163 +166,151 @@ void GroupCalls::Tick() {
   router_.Tick();
 }
 
-void GroupCalls::WithGroups(uint64_t id, const std::string& group, std::function<void(Coordinator&)> then) {
-  if (Status status = CheckGroupName(group); !status.ok()) return member_.board.Fail(id, status);
-  const Result<GroupId> coordinator_id = coordinators_.GroupFor(group);
-  if (!coordinator_id.ok()) return member_.board.Fail(id, coordinator_id.status());
-  Coordinator& coordinator = coordinators_.CoordinatorOf(*coordinator_id);
-  coordinator.WhenReady([this, id, &coordinator, then = std::move(then)](const Status& status) {
-    if (!status.ok()) return member_.board.Fail(id, status);
-    then(coordinator);
-  });
-}
-
-void GroupCalls::WhenLeaderConfirmed(uint64_t id, Coordinator& coordinator, std::function<void()> then) {
-  if (member_.board.CallerOf(id) == nullptr) return;
-  coordinator.WhenConfirmed([this, id, then = std::move(then)](const Status& status) {
-    if (!status.ok()) return member_.board.Fail(id, status);
-    then();
-  });
-}
-
-void GroupCalls::FailWhenConfirmed(Coordinator& coordinator, uint64_t id, const Status& error) {
-  coordinator.WhenConfirmed([this, id, error](const Status& confirmed) { member_.board.Fail(id, confirmed.ok() ? error : confirmed); });
+void GroupCalls::WithGroups(PendingCall call, const std::string& group, std::function<void(Coordinator&)> then) {
+  if (Status status = CheckGroupName(group); !status.ok()) return call.Fail(status);
+  coordinators_.WhenReady(call, coordinators_.GroupFor(group), std::move(then));
 }
 
 // --- Membership
 
-void GroupCalls::Heartbeat(uint64_t id, const v1::HeartbeatRequest& request) {
-  if (request.has_generation()) return HeartbeatClassic(id, request);
-  if (Status status = CheckMemberId(request.member(), "member"); !status.ok()) return member_.board.Fail(id, status);
-  WithGroups(id, request.group(), [this, id, request](Coordinator& coordinator) {
-    Group* group = Current(coordinator, request.group());
-    if (group == nullptr) return member_.board.Fail(id, NoSuchGroup(request.group()));
-    Status status = AuthorizeHeartbeat(member_, member_.board.PrincipalOf(id), *group, request.member());
-    if (status.ok()) status = group->Heartbeat(request.member(), coordinator.now());
-    if (!status.ok()) return member_.board.Fail(id, status);
-    AnswerWhenWritten(coordinator, id, v1::HeartbeatResponse());
-  });
+void GroupCalls::Heartbeat(const HeartbeatCall& call) {
+  if (call.request().has_generation()) return HeartbeatClassic(call);
+  if (Status status = CheckMemberId(call.request().member(), "member"); !status.ok()) return call.Fail(status);
+  WithGroups(call, &GroupCalls::ServeHeartbeat);
 }
 
-void GroupCalls::Leave(uint64_t id, const v1::LeaveGroupRequest& request) {
-  if (!request.members().empty()) return LeaveMembers(id, request);
-  if (Status status = CheckMemberId(request.member(), "member"); !status.ok()) return member_.board.Fail(id, status);
-  Result<groups::PollToken> done = groups::DecodePollToken(request.done());
-  if (!done.ok()) return member_.board.Fail(id, done.status());
+void GroupCalls::ServeHeartbeat(const HeartbeatCall& call, Coordinator& coordinator) {
+  const v1::HeartbeatRequest& request = call.request();
+  Group* group = Current(coordinator, request.group());
+  if (group == nullptr) return call.Fail(NoSuchGroup(request.group()));
+  Status status = AuthorizeHeartbeat(member_, call.principal(), *group, request.member());
+  if (status.ok()) status = group->Heartbeat(request.member(), coordinator.now());
+  if (!status.ok()) return call.Fail(status);
+  coordinator.WhenWritten(call.Responder(v1::HeartbeatResponse()));
+}
+
+void GroupCalls::Leave(const LeaveGroupCall& call) {
+  if (!call.request().members().empty()) return LeaveMembers(call);
+  if (Status status = CheckMemberId(call.request().member(), "member"); !status.ok()) return call.Fail(status);
+  Result<groups::PollToken> done = groups::DecodePollToken(call.request().done());
+  if (!done.ok()) return call.Fail(done.status());
   // The member leaves in any case, so that its partitions do not wait for its session timeout.
-  const Status denied = RemoveDeniedOffsets(member_, member_.board.PrincipalOf(id), &*done);
-  WithGroups(id, request.group(), [this, id, request, done = *done, denied](Coordinator& coordinator) {
-    if (Group* group = coordinator.groups().Find(request.group())) {
-      group->Leave(request.member(), done, coordinator.now());
-      OnGroupChanged(*coordinators_.GroupFor(request.group()), request.group());
+  const Status denied = RemoveDeniedOffsets(member_, call.principal(), &*done);
+  WithGroups(call, call.request().group(), [this, call, done = *done, denied](Coordinator& coordinator) {
+    if (Group* group = coordinator.groups().Find(call.request().group())) {
+      group->Leave(call.request().member(), done, coordinator.now());
+      OnGroupChanged(coordinator.group(), call.request().group());
     }
-    if (denied.ok()) return AnswerWhenWritten(coordinator, id, v1::LeaveGroupResponse());
-    coordinator.WhenWritten([this, id, denied](const Status& written) { member_.board.Fail(id, written.ok() ? denied : written); });
+    coordinator.WhenWritten(denied.ok() ? call.Responder(v1::LeaveGroupResponse()) : call.Responder(denied));
   });
 }
 
 // --- Resetting and deleting
 
-void GroupCalls::Reset(uint64_t id, const v1::ResetOffsetsRequest& request) {
+void GroupCalls::Reset(const ResetOffsetsCall& call) {
+  const v1::ResetOffsetsRequest& request = call.request();
   const bool absolute_offset = request.position().position_case() == v1::StartPosition::kOffset;
   if (request.position().position_case() == v1::StartPosition::POSITION_NOT_SET) {
-    return member_.board.Fail(id,
-                              Status(Reason::kInvalidArgument, "position is missing; give the position to reset the committed offsets to")
-                                  .With("field", "position"));
+    return call.Fail(Status(Reason::kInvalidArgument, "position is missing; give the position to reset the committed offsets to")
+                         .With("field", "position"));
   }
-  if (absolute_offset && request.partitions().empty()) return member_.board.Fail(id, CheckGroupStart(request.position(), "position"));
+  if (absolute_offset && request.partitions().empty()) return call.Fail(CheckGroupStart(request.position(), "position"));
   const Result<partition::StartPosition> start = StartOf(request.position());
-  if (!start.ok()) return member_.board.Fail(id, start.status());
-  std::optional<Uuid> topic;
+  if (!start.ok()) return call.Fail(start.status());
+  Uuid topic;
   std::set<uint32_t> numbers;
   if (request.has_topic()) {
     const Result<const metadata::Topic*> found = FindTopic(request.topic(), member_.image());
-    if (!found.ok()) return member_.board.Fail(id, found.status());
+    if (!found.ok()) return call.Fail(found.status());
     topic = (*found)->id;
     for (uint32_t i = 0; request.partitions().empty() && i < (*found)->partitions.size(); ++i) numbers.insert(i);
   }
   for (const int32_t number : request.partitions()) {
     const Result<metadata::PartitionKey> key = FindPartition(request.topic(), number, member_.image());
-    if (!key.ok()) return member_.board.Fail(id, key.status());
+    if (!key.ok()) return call.Fail(key.status());
     numbers.insert(key->partition);
   }
-  WithGroups(id, request.group(), [this, id, request, topic, numbers, start = *start](Coordinator& coordinator) {
-    Group* group = Current(coordinator, request.group());
-    if (group == nullptr) return member_.board.Fail(id, NoSuchGroup(request.group()));
-    if (!request.force() && !request.validate_only() && !group->members().empty()) return member_.board.Fail(id, ForceRequired(*group));
-    std::vector<OffsetLookup> offsets;
-    if (topic) {
-      for (const uint32_t number : numbers) offsets.push_back({.partition = {*topic, number}, .start = start});
-    } else {
-      for (const PartitionId& partition : PartitionsWithOffsets(*group)) {
-        const metadata::Topic* in_use = member_.image().FindTopic(partition.topic);
-        const bool seen = in_use != nullptr && security::Sees(member_.image(), member_.board.PrincipalOf(id), *in_use);
-        if (seen && !in_use->shelved) offsets.push_back({.partition = partition, .start = start});
-      }
-    }
-    LookUp(id, offsets, false, [this, id, request, &coordinator](const std::map<PartitionId, ReadAnswer>& found) {
-      Group* now_there = coordinator.ready() ? coordinator.groups().Find(request.group()) : nullptr;
-      if (now_there == nullptr) return member_.board.Fail(id, Status(Reason::kNoLeader, "the coordinator moved; retry shortly"));
-      std::map<PartitionId, groups::OffsetCommit> commits;
-      for (const auto& [partition, state] : found) {
-        if (!state.status.ok()) return member_.board.Fail(id, state.status);
-        commits[partition].next = state.result.start_offset;
-      }
-      if (const Status status = now_there->CheckCommitLimits(commits); !status.ok()) return member_.board.Fail(id, status);
-      v1::ResetOffsetsResponse response;
-      for (const auto& [partition, state] : found) {
-        v1::OffsetChange& change = *response.add_changes();
-        *change.mutable_topic() = RefOf(*member_.image().FindTopic(partition.topic));
-        change.set_partition(static_cast<int32_t>(partition.partition));
-        const auto at = now_there->partitions().find(partition);
-        if (at != now_there->partitions().end() && at->second.next) change.set_old_offset(static_cast<int64_t>(at->second.next->value()));
-        change.set_new_offset(static_cast<int64_t>(state.result.start_offset.value()));
-        if (!request.validate_only()) now_there->ResetTo(partition, state.result.start_offset, coordinator.now());
-      }
-      if (!request.validate_only() && !found.empty())
-        now_there->RemoveAllKafkaMembers("the committed offsets were reset", coordinator.now());
-      polls_.EndAllOf(request.group());
-      OnGroupChanged(*coordinators_.GroupFor(request.group()), request.group());
-      AnswerWhenWritten(coordinator, id, response);
-    });
-  });
+  std::vector<OffsetLookup> offsets;
+  offsets.reserve(numbers.size());
+  for (const uint32_t number : numbers) offsets.push_back({.partition = {topic, number}, .start = *start});
+  WithGroups(call, request.group(), std::bind_front(&GroupCalls::LookUpReset, this, call, std::move(offsets), *start));
 }
 
-void GroupCalls::Delete(uint64_t id, const v1::DeleteGroupRequest& request) {
-  WithGroups(id, request.group(), [this, id, request](Coordinator& coordinator) {
-    Group* group = Current(coordinator, request.group());
-    if (group == nullptr) return member_.board.Fail(id, NoSuchGroup(request.group()));
-    if (!request.force() && !group->members().empty()) return member_.board.Fail(id, ForceRequired(*group));
-    coordinator.groups().Delete(request.group());
-    polls_.EndAllOf(request.group());
-    OnGroupChanged(*coordinators_.GroupFor(request.group()), request.group());
-    AnswerWhenWritten(coordinator, id, v1::DeleteGroupResponse());
-  });
+// Without a topic in the request, the reset covers each partition that has an offset and that the caller may describe.
+void GroupCalls::LookUpReset(const ResetOffsetsCall& call, std::vector<OffsetLookup> offsets, const partition::StartPosition& start,
+                             Coordinator& coordinator) {
+  const v1::ResetOffsetsRequest& request = call.request();
+  Group* group = Current(coordinator, request.group());
+  if (group == nullptr) return call.Fail(NoSuchGroup(request.group()));
+  if (!request.force() && !request.validate_only() && !group->members().empty()) return call.Fail(ForceRequired(*group));
+  for (const PartitionId& partition : request.has_topic() ? std::set<PartitionId>() : PartitionsWithOffsets(*group)) {
+    const metadata::Topic* topic = TopicInUse(member_.image(), partition.topic);
+    if (topic != nullptr && security::Sees(member_.image(), call.principal(), *topic))
+      offsets.push_back({.partition = partition, .start = start});
+  }
+  LookUp(call, offsets, false, std::bind_front(&GroupCalls::ResetTo, this, call, std::ref(coordinator)));
+}
+
+void GroupCalls::ResetTo(const ResetOffsetsCall& call, Coordinator& coordinator, const std::map<PartitionId, ReadAnswer>& found) {
+  const v1::ResetOffsetsRequest& request = call.request();
+  Group* now_there = coordinator.ready() ? coordinator.groups().Find(request.group()) : nullptr;
+  if (now_there == nullptr) return call.Fail(Status(Reason::kNoLeader, "the coordinator moved; retry shortly"));
+  std::map<PartitionId, groups::OffsetCommit> commits;
+  for (const auto& [partition, state] : found) {
+    if (!state.status.ok()) return call.Fail(state.status);
+    commits[partition].next = state.result.start_offset;
+  }
+  if (const Status status = now_there->CheckCommitLimits(commits); !status.ok()) return call.Fail(status);
+  v1::ResetOffsetsResponse response;
+  for (const auto& [partition, state] : found) {
+    v1::OffsetChange& change = *response.add_changes();
+    *change.mutable_topic() = RefOf(*member_.image().FindTopic(partition.topic));
+    change.set_partition(static_cast<int32_t>(partition.partition));
+    const auto at = now_there->partitions().find(partition);
+    if (at != now_there->partitions().end() && at->second.next) change.set_old_offset(static_cast<int64_t>(at->second.next->value()));
+    change.set_new_offset(static_cast<int64_t>(state.result.start_offset.value()));
+    if (!request.validate_only()) now_there->ResetTo(partition, state.result.start_offset, coordinator.now());
+  }
+  if (!request.validate_only() && !found.empty()) now_there->RemoveAllKafkaMembers("the committed offsets were reset", coordinator.now());
+  polls_.EndAllOf(request.group());
+  OnGroupChanged(coordinator.group(), request.group());
+  coordinator.WhenWritten(call.Responder(response));
+}
+
+void GroupCalls::ServeDelete(const DeleteGroupCall& call, Coordinator& coordinator) {
+  const std::string& name = call.request().group();
+  Group* group = Current(coordinator, name);
+  if (group == nullptr) return call.Fail(NoSuchGroup(name));
+  if (!call.request().force() && !group->members().empty()) return call.Fail(ForceRequired(*group));
+  coordinator.groups().Delete(name);
+  polls_.EndAllOf(name);
+  OnGroupChanged(coordinator.group(), name);
+  coordinator.WhenWritten(call.Responder(v1::DeleteGroupResponse()));
 }
 
 // --- Lookups, descriptions and lists
 
-void GroupCalls::LookUp(uint64_t id, const std::vector<OffsetLookup>& offsets, bool fetch,
+void GroupCalls::LookUp(PendingCall call, const std::vector<OffsetLookup>& offsets, bool fetch,
                         std::function<void(std::map<PartitionId, ReadAnswer>)> then) {
-  const Caller* caller = member_.board.CallerOf(id);
+  const Caller* caller = call.caller();
   if (caller == nullptr) return;
   if (offsets.empty()) return then({});
-  Lookups& lookups = lookups_[id];
+  Lookups& lookups = lookups_[call];
   lookups.open = offsets.size();
   lookups.then = std::move(then);
   for (const OffsetLookup& lookup : offsets) {
     const uint64_t token = next_token_++;
-    lookup_targets_[token] = {id, lookup.partition};
-    const ReadCall call{.partition = {.topic = lookup.partition.topic, .partition = lookup.partition.partition},
+    lookup_targets_[token] = {call, lookup.partition};
+    const ReadCall read{.partition = {.topic = lookup.partition.topic, .partition = lookup.partition.partition},
                         .start = lookup.start,
                         .min_bytes = 1,
                         .max_bytes = 1,
                         .max_wait = Duration::zero(),
                         .deadline = member_.time.In(kLookupTimeout)};
     if (fetch) {
-      member_.reads.Fetch(call, Caller{}, token, *this);  // the node needs only the timestamp; the client gets no record
+      member_.reads.Fetch(read, Caller{}, token, *this);  // the node needs only the timestamp; the client gets no record
     } else {
-      member_.reads.Locate(call, *caller, token, *this);
+      member_.reads.Locate(read, *caller, token, *this);
     }
   }
 }
@@ -315,48 +318,44 @@ void GroupCalls::LookUp(uint64_t id, const std::vector<OffsetLookup>& offsets, b
 void GroupCalls::OnRead(uint64_t token, ReadAnswer answer) {
   const auto at = lookup_targets_.find(token);
   if (at == lookup_targets_.end()) return;
-  const auto [id, partition] = at->second;
+  const auto [call, partition] = at->second;
   lookup_targets_.erase(at);
-  Lookups& lookups = lookups_.at(id);
+  Lookups& lookups = lookups_.at(call);
   lookups.answers.emplace(partition, std::move(answer));
   if (--lookups.open != 0) return;
   Lookups complete = std::move(lookups);
-  lookups_.erase(id);
+  lookups_.erase(call);
   complete.then(std::move(complete.answers));
 }
 
-void GroupCalls::LookUpWaiting(uint64_t id, const std::vector<OffsetLookup>& offsets,
+void GroupCalls::LookUpWaiting(PendingCall call, const std::vector<OffsetLookup>& offsets,
                                std::function<void(std::map<PartitionId, ReadAnswer>)> then) {
-  LookUp(id, offsets, true, [this, id, then = std::move(then)](std::map<PartitionId, ReadAnswer> found) {
+  LookUp(call, offsets, true, [this, call, then = std::move(then)](std::map<PartitionId, ReadAnswer> found) {
     std::vector<OffsetLookup> trimmed;
     for (const auto& [partition, answer] : found) {
       if (answer.status.reason() == Reason::kOffsetOutOfRange) trimmed.push_back({.partition = partition, .start = partition::Earliest{}});
     }
-    LookUp(id, trimmed, true, [found = std::move(found), then](std::map<PartitionId, ReadAnswer> oldest) mutable {
+    LookUp(call, trimmed, true, [found = std::move(found), then](std::map<PartitionId, ReadAnswer> oldest) mutable {
       oldest.merge(found);
       then(std::move(oldest));
     });
   });
 }
 
-void GroupCalls::Get(uint64_t id, const v1::GetGroupRequest& request) {
-  WithGroups(id, request.group(), [this, id, request](Coordinator& coordinator) {
-    WhenLeaderConfirmed(id, coordinator, [this, id, request, &coordinator] { Describe(id, request, coordinator); });
-  });
+void GroupCalls::Get(const GetGroupCall& call) {
+  WithGroups(call, call.request().group(),
+             std::bind_front(&GroupCalls::WhenLeaderConfirmed<GetGroupCall>, this, call, &GroupCalls::Describe));
 }
 
-void GroupCalls::Describe(uint64_t id, const v1::GetGroupRequest& request, Coordinator& coordinator) {
-  const Group* group = Current(coordinator, request.group());
-  if (group == nullptr || !group->IsVisible()) {
-    return coordinator.WhenWritten(
-        [this, id, name = request.group()](const Status& written) { member_.board.Fail(id, written.ok() ? NoSuchGroup(name) : written); });
-  }
+void GroupCalls::Describe(const GetGroupCall& call, Coordinator& coordinator) {
+  const Group* group = Current(coordinator, call.request().group());
+  if (group == nullptr || !group->IsVisible()) return coordinator.WhenWritten(call.Responder(NoSuchGroup(call.request().group())));
   const groups::Now now = coordinator.now();
   const GroupAudience audience{
-      .image = member_.image(), .principal = member_.board.PrincipalOf(id), .with_member_data = request.with_member_data()};
+      .image = member_.image(), .principal = call.principal(), .with_member_data = call.request().with_member_data()};
   v1::GetGroupResponse response = DescribeConsumerGroup(*group, audience, now);
   response.set_coordinator_node_id(static_cast<int32_t>(member_.self.value()));
-  if (!request.with_lag()) return AnswerWhenWritten(coordinator, id, response);
+  if (!call.request().with_lag()) return coordinator.WhenWritten(call.Responder(response));
   std::vector<OffsetLookup> offsets;
   for (v1::GroupPartition& row : *response.mutable_partitions()) {
     if (const Status led = CheckHasLeader(member_, PartitionIdOf(row)); !led.ok()) {
@@ -367,15 +366,15 @@ void GroupCalls::Describe(uint64_t id, const v1::GetGroupRequest& request, Coord
     if (row.has_offset()) lookup.start = Offset{static_cast<uint64_t>(row.offset())};
   }
   // The group may have changed since leadership was confirmed. A reported offset must survive the loss of this leader.
-  coordinator.WhenWritten([this, id, offsets, response, now](const Status& written) {
-    if (!written.ok()) return member_.board.Fail(id, written);
-    LookUpWaiting(id, offsets, std::bind_front(&GroupCalls::AnswerWithLag, this, id, response, now.wall_ms));
+  coordinator.WhenWritten([this, call, offsets, response, now](const Status& written) {
+    if (!written.ok()) return call.Fail(written);
+    LookUpWaiting(call, offsets, std::bind_front(&GroupCalls::AnswerWithLag, this, call, response, now.wall_ms));
   });
 }
 
-void GroupCalls::AnswerWithLag(uint64_t id, const v1::GetGroupResponse& description, int64_t wall_ms,
+void GroupCalls::AnswerWithLag(const GetGroupCall& call, const v1::GetGroupResponse& description, int64_t wall_ms,
                                const std::map<PartitionId, ReadAnswer>& found) {
-  const Caller* caller = member_.board.CallerOf(id);
+  const Caller* caller = call.caller();
   if (caller == nullptr) return;
   const auto response = std::make_shared<v1::GetGroupResponse>(description);
   std::vector<v1::OpenTransaction*> open;
@@ -383,20 +382,16 @@ void GroupCalls::AnswerWithLag(uint64_t id, const v1::GetGroupResponse& descript
     if (const auto at = found.find(PartitionIdOf(row)); at != found.end()) FillLag(at->second, wall_ms, &row);
     if (row.has_oldest_open_transaction()) open.push_back(row.mutable_oldest_open_transaction());
   }
-  AddTransactionOwners(member_, Caller(*caller), open, [this, id, response] { member_.board.Answer(id, *response); });
+  AddTransactionOwners(member_, Caller(*caller), open, [call, response] { call.Respond(*response); });
 }
 
-void GroupCalls::ListOwn(uint64_t id, const internal::v1::ListOwnGroupsRequest& request) {
-  const Result<GroupId> group = coordinators_.GroupFor(request.partition());
-  if (!group.ok()) return member_.board.Fail(id, group.status());
-  Coordinator& coordinator = coordinators_.CoordinatorOf(*group);
-  coordinator.WhenReady([this, id, request, &coordinator](const Status& status) {
-    if (!status.ok()) return member_.board.Fail(id, status);
-    WhenLeaderConfirmed(id, coordinator, [this, id, request, &coordinator] { ListReady(id, request, coordinator); });
-  });
+void GroupCalls::ListOwn(const ListOwnCall& call) {
+  coordinators_.WhenReady(call, coordinators_.GroupFor(call.request().partition()),
+                          std::bind_front(&GroupCalls::WhenLeaderConfirmed<ListOwnCall>, this, call, &GroupCalls::ListReady));
 }
 
-void GroupCalls::ListReady(uint64_t id, const internal::v1::ListOwnGroupsRequest& request, Coordinator& coordinator) {
+void GroupCalls::ListReady(const ListOwnCall& call, Coordinator& coordinator) {
+  const internal::v1::ListOwnGroupsRequest& request = call.request();
   v1::ListGroupsResponse response;
   const auto& groups = coordinator.groups().groups();
   const std::string& prefix = request.name_prefix();
@@ -404,52 +399,27 @@ void GroupCalls::ListReady(uint64_t id, const internal::v1::ListOwnGroupsRequest
     const auto& [name, entry] = *at;
     if (name.compare(0, prefix.size(), prefix) != 0 || static_cast<uint32_t>(response.groups_size()) == request.count()) break;
     if (name == request.after() || !entry->IsVisible()) continue;
-    if (!security::Sees(member_.image(), member_.board.PrincipalOf(id), security::Kind::kGroup, name)) continue;
+    if (!security::Sees(member_.image(), call.principal(), security::Kind::kGroup, name)) continue;
     v1::GroupSummary* summary = response.add_groups();
     *summary = SummarizeConsumerGroup(*entry);
-    if (request.with_lag()) lag_watch_.AddToSummary(*entry, member_.board.PrincipalOf(id), summary);
+    if (request.with_lag()) lag_watch_.AddToSummary(*entry, call.principal(), summary);
   }
-  AnswerWhenWritten(coordinator, id, response);
+  coordinator.WhenWritten(call.Responder(response));
 }
 
-void GroupCalls::List(uint64_t id, const v1::ListGroupsRequest& request) {
+void GroupCalls::List(const ListGroupsCall& call) {
+  const v1::ListGroupsRequest& request = call.request();
   const Result<Page> page = PageOf(request.page_size(), request.page_token());
-  if (!page.ok()) return member_.board.Fail(id, page.status());
-  if (Status status = router_.Supported(); !status.ok()) return member_.board.Fail(id, status);
+  if (!page.ok()) return call.Fail(page.status());
+  if (Status status = router_.Supported(); !status.ok()) return call.Fail(status);
   const metadata::Topic* coordinators = coordinators_.topic();
-  if (coordinators == nullptr) return member_.board.Answer(id, v1::ListGroupsResponse());
-  Listing& listing = listings_[id];
-  listing.open = coordinators->partitions.size();
-  for (uint32_t i = 0; i < coordinators->partitions.size(); ++i) {
-    internal::v1::ListOwnGroupsRequest own;
-    own.set_partition(i);
-    own.set_name_prefix(request.name_prefix());
-    own.set_after(page->after);
-    own.set_with_lag(request.with_lag());
-    own.set_count(static_cast<uint32_t>(page->size) + 1);
-    router_.Send(id, own, [this, id, size = page->size](const Result<std::string>& answer) {
-      Listing& all = listings_.at(id);
-      v1::ListGroupsResponse part;
-      if (!answer.ok()) {
-        all.failed = answer.status();
-      } else if (part.ParseFromString(*answer)) {
-        for (const v1::GroupSummary& summary : part.groups()) all.groups[summary.group()] = summary;
-      }
-      if (--all.open != 0) return;
-      const Listing complete = std::move(all);
-      listings_.erase(id);
-      if (!complete.failed.ok()) return member_.board.Fail(id, complete.failed);
-      v1::ListGroupsResponse response;
-      for (const auto& [name, summary] : complete.groups) {
-        if (static_cast<size_t>(response.groups_size()) == size) {
-          response.set_next_page_token(TokenAfter(response.groups().rbegin()->group()));
-          break;
-        }
-        *response.add_groups() = summary;
-      }
-      member_.board.Answer(id, response);
-    });
-  }
+  if (coordinators == nullptr) return call.Respond(v1::ListGroupsResponse());
+  internal::v1::ListOwnGroupsRequest own;
+  own.set_name_prefix(request.name_prefix());
+  own.set_after(page->after);
+  own.set_with_lag(request.with_lag());
+  own.set_count(static_cast<uint32_t>(page->size) + 1);
+  router_.ListAll(call, own, static_cast<uint32_t>(coordinators->partitions.size()), std::bind_front(MergeGroupPages, page->size));
 }
 
 }  // namespace flotilla::broker

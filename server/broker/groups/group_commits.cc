@@ -55,25 +55,25 @@ Status CheckAllAreCopies(const std::map<groups::PartitionId, groups::OffsetCommi
 
 }  // namespace
 
-void GroupCalls::Commit(uint64_t id, const v1::CommitOffsetsRequest& request) {
-  if (const Status valid = CheckCommit(request); !valid.ok()) return member_.board.Fail(id, valid);
-  if (!request.copies_only()) return ResolveCommit(id, request, false);
+void GroupCalls::Commit(const CommitOffsetsCall& call) {
+  if (const Status valid = CheckCommit(call.request()); !valid.ok()) return call.Fail(valid);
+  if (!call.request().copies_only()) return ResolveCommit(call, false);
   // Stale metadata would take a promoted topic for a copy.
-  member_.board.SyncMetadata(
-      [this, id, request](const Status& synced) { synced.ok() ? ResolveCommit(id, request, true) : member_.board.Fail(id, synced); });
+  member_.board.SyncMetadata([this, call](const Status& synced) { synced.ok() ? ResolveCommit(call, true) : call.Fail(synced); });
 }
 
-void GroupCalls::ResolveCommit(uint64_t id, const v1::CommitOffsetsRequest& request, bool synced) {
+void GroupCalls::ResolveCommit(const CommitOffsetsCall& call, bool synced) {
+  const v1::CommitOffsetsRequest& request = call.request();
   const bool stores_epochs = member_.image().feature_level() >= feature::kOffsetLeaderEpochs.level;
   OffsetCommits offsets;
   for (const v1::GroupOffset& commit : request.offsets()) {
     const Result<metadata::PartitionKey> key = FindPartition(commit.topic(), commit.partition(), member_.image());
     if (!key.ok() && !synced) {
       // The topic may just have been created through another node.
-      return member_.board.SyncMetadata([this, id, request](const Status&) { ResolveCommit(id, request, true); });
+      return member_.board.SyncMetadata([this, call](const Status&) { ResolveCommit(call, true); });
     }
-    if (!key.ok()) return member_.board.Fail(id, key.status());
-    if (Status status = CheckCommittedOffset(request, commit); !status.ok()) return member_.board.Fail(id, status);
+    if (!key.ok()) return call.Fail(key.status());
+    if (Status status = CheckCommittedOffset(request, commit); !status.ok()) return call.Fail(status);
     offsets[{.topic = key->topic, .partition = key->partition}] = {
         .next = Offset{static_cast<uint64_t>(commit.offset())},
         .epoch = IsFencedByEpoch(request) ? static_cast<groups::Epoch>(commit.epoch()) : 0,
@@ -81,72 +81,69 @@ void GroupCalls::ResolveCommit(uint64_t id, const v1::CommitOffsetsRequest& requ
         .leader_epoch =
             stores_epochs && commit.has_leader_epoch() && commit.leader_epoch() >= 0 ? std::optional(commit.leader_epoch()) : std::nullopt};
   }
-  WithGroups(id, request.group(), [this, id, request, offsets](Coordinator& coordinator) {
-    request.transaction_id() == 0 ? FenceAndCommit(id, request, offsets, coordinator) : EnlistAndCommit(id, request, offsets, coordinator);
-  });
+  const auto commit = request.transaction_id() == 0 ? &GroupCalls::FenceAndCommit : &GroupCalls::EnlistAndCommit;
+  WithGroups(call, request.group(), std::bind_front(commit, this, call, std::move(offsets)));
 }
 
 // The member is fenced after the enlistment, during which a rebalance may give its partitions to a member that reads the committed offsets.
-void GroupCalls::EnlistAndCommit(uint64_t id, const v1::CommitOffsetsRequest& request, const OffsetCommits& offsets,
-                                 Coordinator& coordinator) {
-  participant_.WhenEnlisted(coordinator, request.group(), TransactionOfCommit(request),
-                            [this, id, request, offsets, &coordinator](const Status& enlisted) {
-                              enlisted.ok() ? FenceAndCommit(id, request, offsets, coordinator) : member_.board.Fail(id, enlisted);
+void GroupCalls::EnlistAndCommit(const CommitOffsetsCall& call, const OffsetCommits& offsets, Coordinator& coordinator) {
+  participant_.WhenEnlisted(coordinator, call.request().group(), TransactionOfCommit(call.request()),
+                            [this, call, offsets, &coordinator](const Status& enlisted) {
+                              enlisted.ok() ? FenceAndCommit(call, offsets, coordinator) : call.Fail(enlisted);
                             });
 }
 
-void GroupCalls::FenceAndCommit(uint64_t id, const v1::CommitOffsetsRequest& request, const OffsetCommits& offsets,
-                                Coordinator& coordinator) {
+void GroupCalls::FenceAndCommit(const CommitOffsetsCall& call, const OffsetCommits& offsets, Coordinator& coordinator) {
+  const v1::CommitOffsetsRequest& request = call.request();
   if (request.copies_only()) {
-    if (const Status status = CheckAllAreCopies(offsets, member_.image()); !status.ok()) return member_.board.Fail(id, status);
+    if (const Status status = CheckAllAreCopies(offsets, member_.image()); !status.ok()) return call.Fail(status);
   }
-  if (request.has_generation()) return CommitWithGeneration(id, request, offsets, coordinator);
-  if (IsFencedByEpoch(request)) return CommitWithEpochs(id, request, offsets, coordinator);
-  if (request.transaction_id() != 0) return AddPendingOffsets(id, request, offsets, coordinator);
-  CommitWithoutMember(id, request, offsets, coordinator);
+  if (request.has_generation()) return CommitWithGeneration(call, offsets, coordinator);
+  if (IsFencedByEpoch(request)) return CommitWithEpochs(call, offsets, coordinator);
+  if (request.transaction_id() != 0) return AddPendingOffsets(call, offsets, coordinator);
+  CommitWithoutMember(call, offsets, coordinator);
 }
 
-void GroupCalls::CommitWithGeneration(uint64_t id, const v1::CommitOffsetsRequest& request, const OffsetCommits& offsets,
-                                      Coordinator& coordinator) {
+void GroupCalls::CommitWithGeneration(const CommitOffsetsCall& call, const OffsetCommits& offsets, Coordinator& coordinator) {
+  const v1::CommitOffsetsRequest& request = call.request();
   groups::Group* group = Current(coordinator, request.group());
-  if (group == nullptr) return FailWhenConfirmed(coordinator, id, groups::UnknownMember(request.group(), request.member()));
+  if (group == nullptr) return coordinator.WhenConfirmed(call.Responder(groups::UnknownMember(request.group(), request.member())));
   Status status = AcceptKafkaCommit(*group, request, offsets, coordinator.now());
-  if (status.ok() && request.transaction_id() != 0) return AddPendingOffsets(id, request, offsets, coordinator);
+  if (status.ok() && request.transaction_id() != 0) return AddPendingOffsets(call, offsets, coordinator);
   if (status.ok()) status = CheckOverwrite(*group, request, offsets);
-  if (!status.ok()) return FailWhenConfirmed(coordinator, id, status);
+  if (!status.ok()) return coordinator.WhenConfirmed(call.Responder(status));
   group->Overwrite(offsets, coordinator.now());
-  AnswerWhenWritten(coordinator, id, v1::CommitOffsetsResponse());
+  coordinator.WhenWritten(call.Responder(v1::CommitOffsetsResponse()));
 }
 
-void GroupCalls::CommitWithEpochs(uint64_t id, const v1::CommitOffsetsRequest& request, const OffsetCommits& offsets,
-                                  Coordinator& coordinator) {
+void GroupCalls::CommitWithEpochs(const CommitOffsetsCall& call, const OffsetCommits& offsets, Coordinator& coordinator) {
+  const v1::CommitOffsetsRequest& request = call.request();
   groups::Group* group = Current(coordinator, request.group());
-  if (group == nullptr) return FailWhenConfirmed(coordinator, id, Fenced(request, offsets.begin()->first, member_.image()));
-  if (Status status = group->CheckNotDeparted(request.member()); !status.ok()) return member_.board.Fail(id, status);
+  if (group == nullptr) return coordinator.WhenConfirmed(call.Responder(Fenced(request, offsets.begin()->first, member_.image())));
+  if (Status status = group->CheckNotDeparted(request.member()); !status.ok()) return call.Fail(status);
   if (const groups::PartitionId* fenced = group->FirstFenced(request.member(), offsets)) {
-    return FailWhenConfirmed(coordinator, id, Fenced(request, *fenced, member_.image()));
+    return coordinator.WhenConfirmed(call.Responder(Fenced(request, *fenced, member_.image())));
   }
-  if (request.transaction_id() != 0) return AddPendingOffsets(id, request, offsets, coordinator);
-  if (Status status = group->CheckCommitLimits(offsets); !status.ok()) return member_.board.Fail(id, status);
+  if (request.transaction_id() != 0) return AddPendingOffsets(call, offsets, coordinator);
+  if (Status status = group->CheckCommitLimits(offsets); !status.ok()) return call.Fail(status);
   group->Commit(offsets, coordinator.now());
-  AnswerWhenWritten(coordinator, id, v1::CommitOffsetsResponse());
+  coordinator.WhenWritten(call.Responder(v1::CommitOffsetsResponse()));
 }
 
-void GroupCalls::CommitWithoutMember(uint64_t id, const v1::CommitOffsetsRequest& request, const OffsetCommits& offsets,
-                                     Coordinator& coordinator) {
+void GroupCalls::CommitWithoutMember(const CommitOffsetsCall& call, const OffsetCommits& offsets, Coordinator& coordinator) {
+  const v1::CommitOffsetsRequest& request = call.request();
   const groups::Group* existing = Current(coordinator, request.group());
-  if (existing != nullptr && !existing->members().empty()) return member_.board.Fail(id, HasMembers(*existing));
+  if (existing != nullptr && !existing->members().empty()) return call.Fail(HasMembers(*existing));
   groups::Group& group = coordinator.groups().Make(request.group());
-  if (Status status = CheckOverwrite(group, request, offsets); !status.ok()) return member_.board.Fail(id, status);
+  if (Status status = CheckOverwrite(group, request, offsets); !status.ok()) return call.Fail(status);
   group.Reset(offsets, coordinator.now());
-  AnswerWhenWritten(coordinator, id, v1::CommitOffsetsResponse());
+  coordinator.WhenWritten(call.Responder(v1::CommitOffsetsResponse()));
 }
 
-void GroupCalls::AddPendingOffsets(uint64_t id, const v1::CommitOffsetsRequest& request, const OffsetCommits& offsets,
-                                   Coordinator& coordinator) {
-  groups::Group& group = coordinator.groups().Make(request.group());
-  const Status status = group.AddPendingOffsets(TransactionOfCommit(request), offsets, coordinator.now());
-  status.ok() ? AnswerWhenWritten(coordinator, id, v1::CommitOffsetsResponse()) : member_.board.Fail(id, status);
+void GroupCalls::AddPendingOffsets(const CommitOffsetsCall& call, const OffsetCommits& offsets, Coordinator& coordinator) {
+  groups::Group& group = coordinator.groups().Make(call.request().group());
+  const Status status = group.AddPendingOffsets(TransactionOfCommit(call.request()), offsets, coordinator.now());
+  status.ok() ? coordinator.WhenWritten(call.Responder(v1::CommitOffsetsResponse())) : call.Fail(status);
 }
 
 }  // namespace flotilla::broker

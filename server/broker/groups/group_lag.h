@@ -17,7 +17,7 @@
 #include <vector>
 
 #include "server/broker/coordinators/coordinator_registry.h"
-#include "server/broker/groups/lag_scan.h"
+#include "server/broker/coordinators/lag_scan.h"
 
 namespace flotilla::v1 {
 class GroupSummary;

@@ -5,7 +5,7 @@
 #include <utility>
 #include <vector>
 
-#include "server/broker/groups/subscriptions.h"
+#include "server/broker/coordinators/subscriptions.h"
 #include "server/feature_levels.h"
 
 namespace flotilla::broker {

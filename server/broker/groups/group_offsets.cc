@@ -41,34 +41,31 @@ Status StillSubscribed(const Group& group, const Group::Member& member, const st
 }  // namespace
 
 // Without the sync, the committed offsets of a topic that this node does not know yet would be omitted, and its consumer would start over.
-void GroupCalls::WithAllKnown(uint64_t id, const std::string& group, const std::function<void(Coordinator&)>& then) {
-  const auto when_sure = [this, id, then](Coordinator& coordinator) {
-    WhenLeaderConfirmed(id, coordinator, [then, &coordinator] { then(coordinator); });
-  };
-  member_.board.SyncMetadata([this, id, group, when_sure](const Status& synced) {
-    if (!synced.ok()) return member_.board.Fail(id, synced);
-    WithGroups(id, group, when_sure);
+template <typename Handle>
+void GroupCalls::WithAllKnown(const Handle& call, Serve<Handle> serve) {
+  member_.board.SyncMetadata([this, call, serve](const Status& synced) {
+    if (!synced.ok()) return call.Fail(synced);
+    WithGroups(call, call.request().group(), std::bind_front(&GroupCalls::WhenLeaderConfirmed<Handle>, this, call, serve));
   });
 }
 
-void GroupCalls::GetOffsets(uint64_t id, const v1::GetOffsetsRequest& request) {
-  WithAllKnown(id, request.group(), [this, id, request](Coordinator& coordinator) { AnswerGetOffsets(id, request, coordinator); });
-}
+void GroupCalls::GetOffsets(const GetOffsetsCall& call) { WithAllKnown(call, &GroupCalls::AnswerGetOffsets); }
 
-void GroupCalls::AnswerGetOffsets(uint64_t id, const v1::GetOffsetsRequest& request, Coordinator& coordinator) {
+void GroupCalls::AnswerGetOffsets(const GetOffsetsCall& call, Coordinator& coordinator) {
+  const v1::GetOffsetsRequest& request = call.request();
   std::optional<Uuid> only;
   if (request.has_topic()) {
     const Result<const metadata::Topic*> found = FindTopic(request.topic(), member_.image());
-    if (!found.ok()) return member_.board.Fail(id, found.status());
+    if (!found.ok()) return call.Fail(found.status());
     only = (*found)->id;
   }
   v1::GetOffsetsResponse response;
   const Group* group = coordinator.groups().Find(request.group());
-  if (group == nullptr) return AnswerWhenWritten(coordinator, id, response);
+  if (group == nullptr) return coordinator.WhenWritten(call.Responder(response));
   const auto listed_topic = [&](const groups::PartitionId& partition) -> const metadata::Topic* {
     const metadata::Topic* topic = TopicInUse(member_.image(), partition.topic);
     if (topic == nullptr || (only && *only != topic->id)) return nullptr;
-    return security::Sees(member_.image(), member_.board.PrincipalOf(id), *topic) ? topic : nullptr;
+    return security::Sees(member_.image(), call.principal(), *topic) ? topic : nullptr;
   };
   for (const auto& [partition, state] : group->partitions()) {
     const metadata::Topic* topic = state.next ? listed_topic(partition) : nullptr;
@@ -82,27 +79,25 @@ void GroupCalls::AnswerGetOffsets(uint64_t id, const v1::GetOffsetsRequest& requ
   const auto by_topic = [](const auto& a, const auto& b) { return a.topic().name() < b.topic().name(); };
   std::stable_sort(response.mutable_offsets()->begin(), response.mutable_offsets()->end(), by_topic);
   std::sort(response.mutable_pending()->begin(), response.mutable_pending()->end(), by_topic);
-  AnswerWhenWritten(coordinator, id, response);
+  coordinator.WhenWritten(call.Responder(response));
 }
 
-void GroupCalls::DeleteOffsets(uint64_t id, const v1::DeleteOffsetsRequest& request) {
-  WithAllKnown(id, request.group(), [this, id, request](Coordinator& coordinator) { AnswerDeleteOffsets(id, request, coordinator); });
-}
+void GroupCalls::DeleteOffsets(const DeleteOffsetsCall& call) { WithAllKnown(call, &GroupCalls::AnswerDeleteOffsets); }
 
-void GroupCalls::AnswerDeleteOffsets(uint64_t id, const v1::DeleteOffsetsRequest& request, Coordinator& coordinator) {
+void GroupCalls::AnswerDeleteOffsets(const DeleteOffsetsCall& call, Coordinator& coordinator) {
+  const v1::DeleteOffsetsRequest& request = call.request();
   const Result<const metadata::Topic*> found = FindTopic(request.topic(), member_.image());
-  if (!found.ok()) return member_.board.Fail(id, found.status());
+  if (!found.ok()) return call.Fail(found.status());
   const metadata::Topic& topic = **found;
   std::set<uint32_t> only;
   for (const int32_t number : request.partitions()) {
     const Result<metadata::PartitionKey> key = FindPartition(request.topic(), number, member_.image());
-    if (!key.ok()) return member_.board.Fail(id, key.status());
+    if (!key.ok()) return call.Fail(key.status());
     only.insert(key->partition);
   }
   Group* group = Current(coordinator, request.group());
-  if (group == nullptr) return member_.board.Fail(id, NoSuchGroup(request.group()));
-  if (const Group::Member* asker = group->SubscriberOf(topic.name))
-    return member_.board.Fail(id, StillSubscribed(*group, *asker, topic.name));
+  if (group == nullptr) return call.Fail(NoSuchGroup(request.group()));
+  if (const Group::Member* asker = group->SubscriberOf(topic.name)) return call.Fail(StillSubscribed(*group, *asker, topic.name));
   v1::DeleteOffsetsResponse response;
   std::vector<groups::PartitionId> ids;
   const auto is_named = [&](const groups::PartitionId& partition) {
@@ -117,7 +112,7 @@ void GroupCalls::AnswerDeleteOffsets(uint64_t id, const v1::DeleteOffsetsRequest
     if (state.next) *response.add_offsets() = OffsetOf(topic, partition.partition, state);
   }
   if (!request.validate_only() && !ids.empty()) group->DeleteOffsets(topic.name, ids, coordinator.now());
-  AnswerWhenWritten(coordinator, id, response);
+  coordinator.WhenWritten(call.Responder(response));
 }
 
 }  // namespace flotilla::broker

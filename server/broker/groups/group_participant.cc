@@ -46,10 +46,11 @@ groups::TokenVerdict WithTopicName(groups::TokenVerdict verdict, const MemberCon
 GroupParticipant::GroupParticipant(const MemberContext& member, CoordinatorRouter& router, CoordinatorRegistry& coordinators)
     : member_(member), router_(router), coordinators_(coordinators) {
   using Request = internal::v1::WriteGroupMarkersRequest;
-  router_.RegisterInternal<Request>("WriteGroupMarkers",
-                                    {.group = [this](const Request& request) { return coordinators_.GroupFor(request.group()); },
-                                     .serve = std::bind_front(&GroupParticipant::ServeMarkers, this),
-                                     .level = Needs(feature::kTransactions)});
+  router_.RegisterInternal(
+      "WriteGroupMarkers",
+      RouteTo<MarkersCall>(coordinators_, std::bind_front(&GroupParticipant::ApplyMarkers, this),
+                           {.group = [this](const Request& request) { return coordinators_.GroupFor(request.group()); },
+                            .level = Needs(feature::kTransactions)}));
 }
 
 TransactionCoordinators& GroupParticipant::transaction_coordinators() const {
@@ -108,27 +109,18 @@ void GroupParticipant::WriteMarker(const std::string& group, const TransactionMa
   request.set_group(group);
   (marker.outcome == TransactionOutcome::kCommitted ? request.mutable_committed() : request.mutable_aborted())->Add(marker.id.value());
   // The router may finish before it returns.
-  router_.SendWithin(limits::kPeerCallTimeout, request, [this, done = std::move(done)](const Result<std::string>& response) {
+  router_.SendWithin(limits::kPeerCallTimeout, ShareRequest(request), [this, done = std::move(done)](const Result<std::string>& response) {
     member_.executor.Post(std::bind_front(done, response.status()));
-  });
-}
-
-void GroupParticipant::ServeMarkers(uint64_t call, const internal::v1::WriteGroupMarkersRequest& request) {
-  const Result<GroupId> id = coordinators_.GroupFor(request.group());
-  if (!id.ok()) return member_.board.Fail(call, id.status());
-  Coordinator& coordinator = coordinators_.CoordinatorOf(*id);
-  coordinator.WhenReady([this, call, request, &coordinator](const Status& status) {
-    status.ok() ? ApplyMarkers(call, request, coordinator) : member_.board.Fail(call, status);
   });
 }
 
 // A marker always writes a record, because a deposed leader cannot know whether the group has pending offsets. For a group that does not
 // exist, that record is a tombstone.
-void GroupParticipant::ApplyMarkers(uint64_t call, const internal::v1::WriteGroupMarkersRequest& request, Coordinator& coordinator) {
-  const std::string& name = request.group();
+void GroupParticipant::ApplyMarkers(const MarkersCall& call, Coordinator& coordinator) {
+  const std::string& name = call.request().group();
   const bool exists = coordinator.groups().Find(name) != nullptr;
   groups::Group& group = coordinator.groups().Make(name);
-  for (const TransactionMarker& marker : GroupMarkersOf(request)) {
+  for (const TransactionMarker& marker : GroupMarkersOf(call.request())) {
     group.ApplyMarker(marker, coordinator.now());
     const Participation ended{name, marker.id};
     for (auto& [ticket, enlistment] : enlistments_) {
@@ -136,9 +128,7 @@ void GroupParticipant::ApplyMarkers(uint64_t call, const internal::v1::WriteGrou
     }
   }
   if (!exists) coordinator.groups().Delete(name);
-  coordinator.WhenWritten([this, call](const Status& written) {
-    written.ok() ? member_.board.Answer(call, internal::v1::WriteGroupMarkersResponse()) : member_.board.Fail(call, written);
-  });
+  coordinator.WhenWritten(call.Responder(internal::v1::WriteGroupMarkersResponse()));
   coordinators_.NoteChange(coordinator.group(), name);
 }
 

@@ -19,7 +19,6 @@
 #include "flotilla/internal/v1/transaction_state.pb.h"
 #include "server/broker/coordinators/coordinator_registry.h"
 #include "server/broker/groups/group_transactions.h"
-#include "server/broker/routing/coordinator_router.h"
 
 namespace flotilla::broker {
 
@@ -41,6 +40,7 @@ class GroupParticipant final : public GroupTransactions {
   void Tick();
 
  private:
+  using MarkersCall = Call<internal::v1::WriteGroupMarkersRequest, internal::v1::WriteGroupMarkersResponse>;
   // A group's name, and a transaction in it.
   using Participation = std::pair<std::string, TransactionId>;
   struct Enlistment {
@@ -53,8 +53,7 @@ class GroupParticipant final : public GroupTransactions {
 
   TransactionCoordinators& transaction_coordinators() const;
   void OnEnlisted(uint64_t ticket, Coordinator& coordinator, const Status& status);
-  void ServeMarkers(uint64_t call, const internal::v1::WriteGroupMarkersRequest& request);
-  void ApplyMarkers(uint64_t call, const internal::v1::WriteGroupMarkersRequest& request, Coordinator& coordinator);
+  void ApplyMarkers(const MarkersCall& call, Coordinator& coordinator);
 
   const MemberContext member_;
   CoordinatorRouter& router_;

@@ -10,31 +10,15 @@
 namespace flotilla::broker {
 namespace {
 
-Status Wrong(const char* field, std::string message) { return Status(Reason::kInvalidArgument, std::move(message)).With("field", field); }
-
-Status TooMuch(const char* field, int64_t value, int64_t limit) {
-  return Status(Reason::kLimitExceeded, std::string(field) + " is " + std::to_string(value) + "; the limit is " + std::to_string(limit))
-      .With("field", field)
-      .With("limit", std::to_string(limit))
-      .With("value", std::to_string(value));
-}
-
-// Applies the rules of topic names, with a different message.
-Status CheckSubscribedName(std::string_view name) {
-  if (metadata::CheckTopicName(name).ok()) return {};
-  FLOTILLA_RETURN_IF_ERROR(CheckAtMost("topics", name.size(), flotilla::limits::kTopicNameBytesMax));
-  return Wrong("topics", "topic name " + Quoted(name) + " is invalid; use 1 to 249 letters, digits, '.', '_', '-'");
-}
-
 bool IsWord(std::string_view text) {
   return std::all_of(text.begin(), text.end(), [](char c) { return c > ' ' && c <= '~'; });
 }
 
 Status CheckRack(std::string_view rack) {
   if (rack.size() > flotilla::limits::kRackBytesMax)
-    return TooMuch("rack", static_cast<int64_t>(rack.size()), flotilla::limits::kRackBytesMax);
+    return FieldOverLimit("rack", static_cast<int64_t>(rack.size()), flotilla::limits::kRackBytesMax);
   if (IsWord(rack)) return {};
-  return Wrong("rack", "rack " + Quoted(rack) + " has a space or is not printable ASCII; write it as `flotilla node list` shows it");
+  return WrongField("rack", "rack " + Quoted(rack) + " has a space or is not printable ASCII; write it as `flotilla node list` shows it");
 }
 
 // Checks the fields that Poll and JoinGroup share.
@@ -62,30 +46,9 @@ Status GroupIsActive(const groups::Group& group, const std::string& alternative)
 
 }  // namespace
 
-Status CheckAtMost(const char* field, size_t value, size_t limit) {
-  return value <= limit ? Status() : TooMuch(field, static_cast<int64_t>(value), static_cast<int64_t>(limit));
-}
-
-Status CheckNotNegative(const char* field, int32_t value) {
-  return value >= 0 ? Status() : Wrong(field, std::string(field) + " " + std::to_string(value) + " is negative");
-}
-
-Status CheckTopicList(const google::protobuf::RepeatedPtrField<std::string>& topics) {
-  if (topics.empty()) return Wrong("topics", "topics is empty; give a topic name, or a prefix followed by *");
-  if (static_cast<size_t>(topics.size()) > groups::limits::kTopicsPerMemberMax) {
-    return TooMuch("topics", topics.size(), groups::limits::kTopicsPerMemberMax);
-  }
-  for (const std::string& topic : topics) {
-    if (topic == "*") continue;
-    const bool beginning = !topic.empty() && topic.back() == '*';
-    FLOTILLA_RETURN_IF_ERROR(CheckSubscribedName(std::string_view(topic).substr(0, topic.size() - (beginning ? 1 : 0))));
-  }
-  return {};
-}
-
 // Protobuf has checked that the name is UTF-8.
 Status CheckGroupName(std::string_view name) {
-  if (name.empty()) return Wrong("group", "the group name is empty; use 1 to 255 bytes of UTF-8");
+  if (name.empty()) return WrongField("group", "the group name is empty; use 1 to 255 bytes of UTF-8");
   return CheckAtMost("group", name.size(), groups::limits::kGroupNameBytesMax);
 }
 
@@ -94,7 +57,7 @@ bool IsWideGroupName(std::string_view name) { return !metadata::CheckTopicName(n
 Status CheckInstanceId(std::string_view id) {
   FLOTILLA_RETURN_IF_ERROR(CheckAtMost("instance", id.size(), groups::limits::kInstanceIdBytesMax));
   if (IsWord(id)) return {};
-  return Wrong("instance", "instance " + Quoted(id) + " is invalid; use 1 to 249 printable ASCII characters without spaces");
+  return WrongField("instance", "instance " + Quoted(id) + " is invalid; use 1 to 249 printable ASCII characters without spaces");
 }
 
 bool IsLongInstanceId(std::string_view id) { return id.size() > groups::limits::kMemberIdBytesMax && CheckInstanceId(id).ok(); }
@@ -103,33 +66,29 @@ Status CheckSessionTimeout(int32_t session_ms) {
   const int64_t shortest = groups::limits::kSessionTimeoutMin.count();
   const int64_t longest = groups::limits::kSessionTimeoutMax.count();
   FLOTILLA_RETURN_IF_ERROR(CheckNotNegative("session_ms", session_ms));
-  if (session_ms > longest) return TooMuch("session_ms", session_ms, longest);
+  if (session_ms > longest) return FieldOverLimit("session_ms", session_ms, longest);
   if (session_ms == 0 || session_ms >= shortest) return {};
-  return Wrong("session_ms", "session_ms " + std::to_string(session_ms) + " is too short; use " + std::to_string(shortest) +
-                                 " or more, or omit it for a session timeout of one minute");
+  return WrongField("session_ms", "session_ms " + std::to_string(session_ms) + " is too short; use " + std::to_string(shortest) +
+                                      " or more, or omit it for a session timeout of one minute");
 }
 
 Status CheckMemberId(std::string_view id, const char* field) {
   if (id.size() > groups::limits::kMemberIdBytesMax)
-    return TooMuch(field, static_cast<int64_t>(id.size()), groups::limits::kMemberIdBytesMax);
+    return FieldOverLimit(field, static_cast<int64_t>(id.size()), groups::limits::kMemberIdBytesMax);
   if (!id.empty() && IsWord(id)) return {};
-  return Wrong(field, std::string(field) + " " + Quoted(id) +
-                          " is invalid; use 1 to 64 printable ASCII characters without spaces, such as a UUID generated at process start");
-}
-
-Status CheckGroupStart(const v1::StartPosition& start, const char* field) {
-  if (start.position_case() != v1::StartPosition::kOffset) return {};
-  return Wrong(field, std::string(field) + " is an offset, which applies to one partition only; use earliest, latest or a timestamp");
+  return WrongField(field,
+                    std::string(field) + " " + Quoted(id) +
+                        " is invalid; use 1 to 64 printable ASCII characters without spaces, such as a UUID generated at process start");
 }
 
 Status CheckPoll(const v1::PollRequest& request) {
   FLOTILLA_RETURN_IF_ERROR(CheckMemberCall(request));
   for (const auto& [field, value] :
        {std::pair{"max_records", request.max_records()}, std::pair{"receive_bytes_max", request.receive_bytes_max()}}) {
-    if (value < 0) return Wrong(field, std::string(field) + " " + std::to_string(value) + " is negative");
+    if (value < 0) return WrongField(field, std::string(field) + " " + std::to_string(value) + " is negative");
   }
   if (request.has_skip() && (request.skip().offset() < 0 || request.skip().partition() < 0)) {
-    return Wrong("skip", "skip names a negative partition or offset");
+    return WrongField("skip", "skip names a negative partition or offset");
   }
   return {};
 }
@@ -137,12 +96,12 @@ Status CheckPoll(const v1::PollRequest& request) {
 Status CheckJoin(const v1::JoinGroupRequest& request) {
   FLOTILLA_RETURN_IF_ERROR(CheckMemberCall(request));
   if (static_cast<size_t>(request.held_size()) > groups::limits::kPartitionsMax)
-    return TooMuch("held", request.held_size(), groups::limits::kPartitionsMax);
+    return FieldOverLimit("held", request.held_size(), groups::limits::kPartitionsMax);
   for (const v1::HeldPartition& held : request.held()) {
     if (!Uuid::FromText(held.topic().topic_id()) || held.partition() < 0 || held.epoch() <= 0) {
-      return Wrong("held", "held names partition " + std::to_string(held.partition()) + " of topic " + Quoted(held.topic().topic_id()) +
-                               " with epoch " + std::to_string(held.epoch()) +
-                               "; pass topic_id, partition and epoch as JoinGroup returned them");
+      return WrongField("held", "held names partition " + std::to_string(held.partition()) + " of topic " +
+                                    Quoted(held.topic().topic_id()) + " with epoch " + std::to_string(held.epoch()) +
+                                    "; pass topic_id, partition and epoch as JoinGroup returned them");
     }
   }
   return {};
@@ -164,7 +123,7 @@ Status CheckConsumerHeartbeat(const v1::ConsumerHeartbeatRequest& request) {
   for (const v1::TopicPartitions& topic : request.owned().topics()) {
     // Ignoring the entry would release its partitions.
     if (!Uuid::FromText(topic.topic().topic_id())) {
-      return Wrong("owned", "owned has the topic id " + Quoted(topic.topic().topic_id()) + "; pass the id of the assignment");
+      return WrongField("owned", "owned has the topic id " + Quoted(topic.topic().topic_id()) + "; pass the id of the assignment");
     }
     owned += static_cast<size_t>(topic.partitions_size());
   }
@@ -179,11 +138,11 @@ Status CheckJoinClassic(const v1::JoinClassicRequest& request) {
   FLOTILLA_RETURN_IF_ERROR(CheckNotNegative("initial_delay_ms", request.initial_delay_ms()));
   FLOTILLA_RETURN_IF_ERROR(CheckNotNegative("max_wait_ms", request.max_wait_ms()));
   if (const int64_t longest = groups::limits::kInitialRebalanceDelayMax.count(); request.initial_delay_ms() > longest) {
-    return TooMuch("initial_delay_ms", request.initial_delay_ms(), longest);
+    return FieldOverLimit("initial_delay_ms", request.initial_delay_ms(), longest);
   }
-  if (request.reserve_only() && !request.new_member()) return Wrong("reserve_only", "reserve_only needs new_member");
-  if (request.protocol_type().empty()) return Wrong("protocol_type", "protocol_type is empty; give one such as \"consumer\"");
-  if (request.protocols().empty()) return Wrong("protocols", "protocols is empty; give at least one");
+  if (request.reserve_only() && !request.new_member()) return WrongField("reserve_only", "reserve_only needs new_member");
+  if (request.protocol_type().empty()) return WrongField("protocol_type", "protocol_type is empty; give one such as \"consumer\"");
+  if (request.protocols().empty()) return WrongField("protocols", "protocols is empty; give at least one");
   FLOTILLA_RETURN_IF_ERROR(CheckAtMost("protocol_type", request.protocol_type().size(), groups::limits::kLabelBytesMax));
   FLOTILLA_RETURN_IF_ERROR(CheckAtMost("client_id", request.client_id().size(), groups::limits::kLabelBytesMax));
   FLOTILLA_RETURN_IF_ERROR(CheckAtMost("protocols", static_cast<size_t>(request.protocols_size()), groups::limits::kProtocolsPerMemberMax));
@@ -212,7 +171,7 @@ Status CheckFencedMember(const groups::MemberIdentity& member, int32_t generatio
 
 // An id that no member can have is not an error of the call: its entry gets UNKNOWN_MEMBER.
 Status CheckLeavingMembers(const v1::LeaveGroupRequest& request) {
-  if (!request.member().empty() || !request.done().empty()) return Wrong("members", "members cannot be combined with member or done");
+  if (!request.member().empty() || !request.done().empty()) return WrongField("members", "members cannot be combined with member or done");
   FLOTILLA_RETURN_IF_ERROR(CheckAtMost("members", static_cast<size_t>(request.members_size()), groups::limits::kMembersMax));
   for (const v1::LeavingMember& leaving : request.members()) {
     FLOTILLA_RETURN_IF_ERROR(CheckAtMost("members.member", leaving.member().size(), groups::limits::kLabelBytesMax));
@@ -222,8 +181,8 @@ Status CheckLeavingMembers(const v1::LeaveGroupRequest& request) {
 
 Status CheckCommit(const v1::CommitOffsetsRequest& request) {
   if (request.transaction_id() < 0) {
-    return Wrong("transaction_id",
-                 "transaction_id " + std::to_string(request.transaction_id()) + " is negative; use the id that Begin returned");
+    return WrongField("transaction_id",
+                      "transaction_id " + std::to_string(request.transaction_id()) + " is negative; use the id that Begin returned");
   }
   if (request.has_generation()) FLOTILLA_RETURN_IF_ERROR(CheckFencedMember(IdentityOf(request), request.generation()));
   if (IsFencedByEpoch(request)) FLOTILLA_RETURN_IF_ERROR(CheckMemberId(request.member(), "member"));
@@ -235,18 +194,12 @@ Status CheckCommit(const v1::CommitOffsetsRequest& request) {
 }
 
 Status CheckCommittedOffset(const v1::CommitOffsetsRequest& request, const v1::GroupOffset& offset) {
-  if (offset.offset() < 0) return Wrong("offsets.offset", "offset " + std::to_string(offset.offset()) + " is negative");
+  if (offset.offset() < 0) return WrongField("offsets.offset", "offset " + std::to_string(offset.offset()) + " is negative");
   if (IsFencedByEpoch(request) && offset.epoch() <= 0) {
-    return Wrong("offsets.epoch", "epoch " + std::to_string(offset.epoch()) + " of partition " + std::to_string(offset.partition()) +
-                                      " is invalid; use the epoch that JoinGroup returned");
+    return WrongField("offsets.epoch", "epoch " + std::to_string(offset.epoch()) + " of partition " + std::to_string(offset.partition()) +
+                                           " is invalid; use the epoch that JoinGroup returned");
   }
   return CheckAtMost("metadata", offset.metadata().size(), groups::limits::kOffsetMetadataBytesMax);
-}
-
-std::string AddressText(const Caller* caller) {
-  const std::string address = caller == nullptr ? "" : caller->address;
-  const bool scheme = address.rfind("ipv4:", 0) == 0 || address.rfind("ipv6:", 0) == 0;
-  return scheme ? address.substr(5) : address;
 }
 
 std::string HoldersOf(const groups::Group& group) {
@@ -293,15 +246,6 @@ Status ForceRequired(const groups::Group& group) { return GroupIsActive(group, "
 
 Status NoSuchGroup(const std::string& name) {
   return Refuse(Refusal::kConsumerGroupNotFound, "there is no consumer group " + Quoted(name)).With("consumer_group", name);
-}
-
-Status NoSuchTopic(const std::string& name) {
-  return Refuse(Refusal::kTopicNotFound, "there is no topic " + Quoted(name)).With("topic", name);
-}
-
-const metadata::Topic* TopicInUse(const metadata::Image& image, const Uuid& id) {
-  const metadata::Topic* topic = image.FindTopic(id);
-  return topic == nullptr || topic->shelved ? nullptr : topic;
 }
 
 }  // namespace flotilla::broker

@@ -8,6 +8,7 @@
 
 #include "flotilla/v1/group.pb.h"
 #include "server/broker/caller.h"
+#include "server/broker/coordinators/request_rules.h"
 #include "server/coordinator/groups/group.h"
 #include "server/coordinator/groups/limits.h"
 #include "server/metadata/image.h"
@@ -18,10 +19,6 @@
 namespace flotilla::broker {
 
 // INVALID_ARGUMENT, LIMIT_EXCEEDED.
-Status CheckAtMost(const char* field, size_t value, size_t limit);
-Status CheckNotNegative(const char* field, int32_t value);
-// Topic names, or prefixes followed by "*".
-Status CheckTopicList(const google::protobuf::RepeatedPtrField<std::string>& topics);
 Status CheckGroupName(std::string_view name);
 Status CheckMemberId(std::string_view id, const char* field);
 // An empty id is valid: the member is not static.
@@ -41,24 +38,13 @@ Status CheckCommittedOffset(const v1::CommitOffsetsRequest& request, const v1::G
 // Whether the text is valid, but only from feature level 6 on.
 bool IsWideGroupName(std::string_view name);
 bool IsLongInstanceId(std::string_view id);
-// Returns "10.0.0.1:4711" for "ipv4:10.0.0.1:4711", for display.
-std::string AddressText(const Caller* caller);
-// Checks that the start position applies to several partitions at once. An absolute offset does not.
-Status CheckGroupStart(const v1::StartPosition& start, const char* field);
 
 // The session timeout of a validated request.
 template <typename Request>
 Duration SessionOf(const Request& request) {
   return request.session_ms() == 0 ? groups::limits::kSessionTimeoutDefault : std::chrono::milliseconds(request.session_ms());
 }
-// The wait that a long poll asks for.
-template <typename Request>
-Duration RequestedWaitOf(const Request& request) {
-  constexpr int32_t kDefaultMillis = 5000;
-  constexpr int32_t kMostMillis = 60'000;
-  return std::chrono::milliseconds(request.has_max_wait_ms() ? std::clamp(request.max_wait_ms(), 0, kMostMillis) : kDefaultMillis);
-}
-// The same for a call that does not renew the session while it waits: at most half the session timeout.
+// RequestedWaitOf for a call that does not renew the session while it waits: at most half the session timeout.
 template <typename Request>
 Duration WaitOf(const Request& request) {
   return std::min<Duration>(RequestedWaitOf(request), SessionOf(request) / 2);
@@ -91,9 +77,5 @@ Status HasMembers(const groups::Group& group);
 // HasMembers, for the calls that have the field `force`.
 Status ForceRequired(const groups::Group& group);
 Status NoSuchGroup(const std::string& name);
-Status NoSuchTopic(const std::string& name);
-
-// Null: the topic does not exist, or is deleted and can still be restored. No group reads such a topic.
-const metadata::Topic* TopicInUse(const metadata::Image& image, const Uuid& id);
 
 }  // namespace flotilla::broker

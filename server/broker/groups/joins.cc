@@ -4,9 +4,9 @@
 #include <set>
 #include <utility>
 
+#include "server/broker/coordinators/subscriptions.h"
 #include "server/broker/groups/group_access.h"
 #include "server/broker/groups/group_rules.h"
-#include "server/broker/groups/subscriptions.h"
 #include "server/broker/messages/describe.h"
 
 namespace flotilla::broker {
@@ -33,40 +33,34 @@ groups::JoinCall CallOf(const v1::JoinGroupRequest& request, const Caller& calle
 
 }  // namespace
 
-void Joins::Begin(uint64_t id, const v1::JoinGroupRequest& request) {
-  if (Status status = CheckJoin(request); !status.ok()) return member_.board.Fail(id, status);
-  const Result<GroupId> coordinator = coordinators_.GroupFor(request.group());
-  if (!coordinator.ok()) return member_.board.Fail(id, coordinator.status());
-  coordinators_.CoordinatorOf(*coordinator).WhenReady([this, id, request](const Status& status) {
-    if (!status.ok()) return member_.board.Fail(id, status);
-    Serve(id, request, false);
-  });
+void Joins::Begin(const JoinGroupCall& call) {
+  if (Status status = CheckJoin(call.request()); !status.ok()) return call.Fail(status);
+  coordinators_.WhenReady(call, coordinators_.GroupFor(call.request().group()), std::bind_front(&Joins::Serve, this, call, false));
 }
 
-void Joins::Serve(uint64_t id, const v1::JoinGroupRequest& request, bool synced) {
-  const Caller* client = member_.board.CallerOf(id);
-  if (client == nullptr) return;  // the call has timed out
-  const GroupId coordinator_id = *coordinators_.GroupFor(request.group());
-  Coordinator& coordinator = coordinators_.CoordinatorOf(coordinator_id);
-  if (!coordinator.ready()) return member_.board.Fail(id, Status(Reason::kNoLeader, "the coordinator moved; retry shortly"));
+void Joins::Serve(const JoinGroupCall& call, bool synced, Coordinator& coordinator) {
+  const v1::JoinGroupRequest& request = call.request();
+  const Caller* client = call.caller();
   const SubscriptionMatch asked = MatchSubscription(member_.image(), request.topics());
   if (asked.missing && !synced) {
     // The topic may just have been created through another node.
-    return member_.board.SyncMetadata([this, id, request](const Status&) { Serve(id, request, true); });
+    return member_.board.SyncMetadata([this, call, group = coordinator.group()](const Status&) {
+      coordinators_.WhenReady(call, group, std::bind_front(&Joins::Serve, this, call, true));
+    });
   }
   const Group* known = coordinator.groups().Find(request.group());
   const bool first = known == nullptr || !known->members().contains(request.member());
-  if (asked.nothing_there && first) return member_.board.Fail(id, NoSuchTopic(*asked.missing));
+  if (asked.nothing_there && first) return call.Fail(NoSuchTopic(*asked.missing));
 
   Join join{.group = request.group(),
             .call = CallOf(request, *client),
             .start = request.start(),
             .caller = *client,
-            .coordinator = coordinator_id,
+            .coordinator = coordinator.group(),
             .response = {},
-            .until = coordinators_.WaitUntil(id, WaitOf(request))};
+            .until = coordinators_.WaitUntil(call, WaitOf(request))};
   for (const auto& [partition, epoch] : join.call.reads) {
-    if (Status status = AuthorizePartition(member_, client->principal, partition); !status.ok()) return member_.board.Fail(id, status);
+    if (Status status = AuthorizePartition(member_, client->principal, partition); !status.ok()) return call.Fail(status);
   }
   join.caller.require_leader = false;  // it applied to the coordinator only
   if (asked.missing) AddMissing(*asked.missing, join.response.mutable_notices());
@@ -79,15 +73,15 @@ void Joins::Serve(uint64_t id, const v1::JoinGroupRequest& request, bool synced)
   if (status.ok()) resolver_.FollowRecoveries(held, &group, now, join.response.mutable_notices());
   const bool changed = group.changed();
   coordinator.WriteSoon();
-  if (!status.ok()) return member_.board.Fail(id, status);
+  if (!status.ok()) return call.Fail(status);
 
   join.notified_revoked = group.members().at(request.member()).notified_revoked;
   const bool reads_revoked = std::any_of(join.notified_revoked.begin(), join.notified_revoked.end(),
                                          [&join](const PartitionId& revoked) { return join.call.reads.contains(revoked); });
   if (reads_revoked) join.until = std::min(join.until, member_.time.In(kResendRevocationAfter));
-  joins_.emplace(id, std::move(join));
-  if (changed) coordinators_.NoteChange(coordinator_id, request.group());
-  MaybeAnswer(id);
+  joins_.emplace(call, std::move(join));
+  if (changed) coordinators_.NoteChange(coordinator.group(), request.group());
+  MaybeAnswer(call);
 }
 
 bool Joins::IsReadable(const Join& join, const HeldPartition& held) const {
@@ -97,28 +91,28 @@ bool Joins::IsReadable(const Join& join, const HeldPartition& held) const {
   return reads != join.call.reads.end() && reads->second == held.epoch;
 }
 
-void Joins::MaybeAnswer(uint64_t id) {
-  const auto found = joins_.find(id);
+void Joins::MaybeAnswer(PendingCall call) {
+  const auto found = joins_.find(call);
   if (found == joins_.end() || found->second.ending || found->second.searching) return;
   Join& join = found->second;
   const std::string& member = join.call.from.member;
   Coordinator& coordinator = coordinators_.CoordinatorOf(join.coordinator);
   Group* group = coordinator.ready() ? coordinator.groups().Find(join.group) : nullptr;
-  if (group == nullptr) return End(id, {}, nullptr);  // the group was deleted; the next call creates it again
-  if (Status status = group->CheckNotDeparted(member); !status.ok()) return Fail(id, status);
+  if (group == nullptr) return End(call, {}, nullptr);  // the group was deleted; the next call creates it again
+  if (Status status = group->CheckNotDeparted(member); !status.ok()) return Fail(call, status);
   group->Grant(member, coordinator.now());
   if (group->changed()) coordinator.WriteSoon();
   const std::vector<HeldPartition> held = group->HeldBy(member);
   const bool lacks_offset = std::any_of(held.begin(), held.end(),
                                         [](const HeldPartition& partition) { return !partition.next && !partition.has_pending_offset; });
-  if (lacks_offset && join.search_at <= member_.time.now()) return Search(id, held);
+  if (lacks_offset && join.search_at <= member_.time.now()) return Search(call, held);
   if (!lacks_offset) join.search_at = 0;
   const bool expired = !group->members().contains(member);
-  if (expired || join.until <= member_.time.now() || AssignmentChanged(join, held)) End(id, held, group);
+  if (expired || join.until <= member_.time.now() || AssignmentChanged(join, held)) End(call, held, group);
 }
 
-void Joins::Search(uint64_t id, const std::vector<HeldPartition>& held) {
-  Join& join = joins_.at(id);
+void Joins::Search(PendingCall call, const std::vector<HeldPartition>& held) {
+  Join& join = joins_.at(call);
   join.searching = true;
   join.search_at = member_.time.In(kSearchAgainAfter);
   resolver_.Find({.coordinator = join.coordinator,
@@ -126,11 +120,11 @@ void Joins::Search(uint64_t id, const std::vector<HeldPartition>& held) {
                   .start = join.start,
                   .caller = join.caller,
                   .deadline = member_.time.In(kSearchTimeout)},
-                 held, [this, id] {
-                   const auto found = joins_.find(id);
+                 held, [this, call] {
+                   const auto found = joins_.find(call);
                    if (found == joins_.end()) return;
                    found->second.searching = false;
-                   MaybeAnswer(id);
+                   MaybeAnswer(call);
                  });
 }
 
@@ -146,8 +140,8 @@ bool Joins::AssignmentChanged(const Join& join, const std::vector<HeldPartition>
   return known != join.call.reads.size();
 }
 
-void Joins::End(uint64_t id, const std::vector<HeldPartition>& held, Group* group) {
-  Join& join = joins_.at(id);
+void Joins::End(PendingCall call, const std::vector<HeldPartition>& held, Group* group) {
+  Join& join = joins_.at(call);
   join.ending = true;
   v1::JoinGroupResponse& response = join.response;
   join.caller.group = join.group;
@@ -175,51 +169,49 @@ void Joins::End(uint64_t id, const std::vector<HeldPartition>& held, Group* grou
       AddNothingAssigned(HoldersOf(*group), response.mutable_notices());
     }
   }
-  coordinators_.CoordinatorOf(join.coordinator).WhenConfirmed([this, id](const Status& status) {
-    const auto found = joins_.find(id);
+  coordinators_.CoordinatorOf(join.coordinator).WhenConfirmed([this, call](const Status& status) {
+    const auto found = joins_.find(call);
     if (found == joins_.end()) return;
-    if (!status.ok()) return Fail(id, status);
-    const v1::JoinGroupResponse answer = std::move(found->second.response);
-    joins_.erase(found);
-    member_.board.Answer(id, answer);
+    if (!status.ok()) return Fail(call, status);
+    call.RespondBytes(joins_.extract(found).mapped().response.SerializeAsString());
   });
 }
 
-void Joins::Fail(uint64_t id, const Status& status) {
-  joins_.erase(id);
-  member_.board.Fail(id, status);
+void Joins::Fail(PendingCall call, const Status& status) {
+  joins_.erase(call);
+  call.Fail(status);
 }
 
-std::vector<uint64_t> Joins::Find(const std::function<bool(const Join&)>& which) const {
-  std::vector<uint64_t> found;
-  for (const auto& [id, join] : joins_) {
-    if (which(join)) found.push_back(id);
+std::vector<PendingCall> Joins::Find(const std::function<bool(const Join&)>& which) const {
+  std::vector<PendingCall> found;
+  for (const auto& [call, join] : joins_) {
+    if (which(join)) found.push_back(call);
   }
   return found;
 }
 
 void Joins::OnDropped(GroupId group, const Status& why) {
-  for (const uint64_t id : Find([group](const Join& join) { return join.coordinator == group; })) Fail(id, why);
+  for (const PendingCall call : Find([group](const Join& join) { return join.coordinator == group; })) Fail(call, why);
 }
 
 void Joins::OnGroupChanged(GroupId group, const std::string& name) {
-  for (const uint64_t id : Find([&](const Join& join) { return join.coordinator == group && join.group == name; })) MaybeAnswer(id);
+  for (const PendingCall call : Find([&](const Join& join) { return join.coordinator == group && join.group == name; })) MaybeAnswer(call);
 }
 
 void Joins::Reauthorize() {
-  std::map<uint64_t, Status> denied;
-  for (const auto& [id, join] : joins_) {
+  std::map<PendingCall, Status> denied;
+  for (const auto& [call, join] : joins_) {
     Status status = AuthorizeSubscription(member_, join.caller.principal, join.group, join.call.from.topics);
-    if (!status.ok()) denied.emplace(id, std::move(status));
+    if (!status.ok()) denied.emplace(call, std::move(status));
   }
-  for (const auto& [id, status] : denied) Fail(id, status);
+  for (const auto& [call, status] : denied) Fail(call, status);
 }
 
 void Joins::Tick() {
   if (std::exchange(authorized_at_, member_.image().version) != member_.image().version) Reauthorize();
   const raft::Tick now = member_.time.now();
   const auto due = [now](const Join& join) { return join.until <= now || (join.search_at != 0 && join.search_at <= now); };
-  for (const uint64_t id : Find(due)) MaybeAnswer(id);
+  for (const PendingCall call : Find(due)) MaybeAnswer(call);
 }
 
 }  // namespace flotilla::broker

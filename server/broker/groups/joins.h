@@ -1,8 +1,6 @@
 // GroupService.JoinGroup on the group's coordinator. A long poll: it returns the member's assignment when that differs from the partitions
 // that the member is reading, or when the wait ends.
 //
-//   joins.Begin(id, request);          // of the board; answered there
-//
 // Each request lists all partitions that the member reads, so a duplicate does no harm. Executor only.
 #pragma once
 
@@ -18,12 +16,14 @@
 
 namespace flotilla::broker {
 
+using JoinGroupCall = Call<v1::JoinGroupRequest, v1::JoinGroupResponse>;
+
 class Joins {
  public:
   Joins(const MemberContext& member, CoordinatorRegistry& coordinators, OffsetResolver& resolver)
       : member_(member), coordinators_(coordinators), resolver_(resolver) {}
 
-  void Begin(uint64_t id, const v1::JoinGroupRequest& request);
+  void Begin(const JoinGroupCall& call);
 
   void OnDropped(GroupId group, const Status& why);
   void OnGroupChanged(GroupId group, const std::string& name);
@@ -47,18 +47,18 @@ class Joins {
     bool ending = false;  // the response waits for the write and the leadership check
   };
 
-  void Serve(uint64_t id, const v1::JoinGroupRequest& request, bool synced);
+  void Serve(const JoinGroupCall& call, bool synced, Coordinator& coordinator);
   // Responds if the assignment has changed or the wait has ended.
-  void MaybeAnswer(uint64_t id);
-  void Search(uint64_t id, const std::vector<groups::HeldPartition>& held);
+  void MaybeAnswer(PendingCall call);
+  void Search(PendingCall call, const std::vector<groups::HeldPartition>& held);
   bool AssignmentChanged(const Join& join, const std::vector<groups::HeldPartition>& held) const;
   // Responds once the state is committed and leadership is confirmed.
-  void End(uint64_t id, const std::vector<groups::HeldPartition>& held, groups::Group* group);
-  void Fail(uint64_t id, const Status& status);
+  void End(PendingCall call, const std::vector<groups::HeldPartition>& held, groups::Group* group);
+  void Fail(PendingCall call, const Status& status);
   // Fails the pending calls whose caller has lost a permission.
   void Reauthorize();
-  // Returns the ids of the matching joins. Callers iterate over ids, because handling one join may end others.
-  std::vector<uint64_t> Find(const std::function<bool(const Join&)>& which) const;
+  // Returns the calls of the matching joins. Callers iterate over these, because handling one join may end others.
+  std::vector<PendingCall> Find(const std::function<bool(const Join&)>& which) const;
   // Whether the client can read the partition: it has a committed offset, and this node knows the topic. A pending offset holds back a
   // client that is not reading the partition yet.
   bool IsReadable(const Join& join, const groups::HeldPartition& held) const;
@@ -66,7 +66,7 @@ class Joins {
   const MemberContext member_;
   CoordinatorRegistry& coordinators_;
   OffsetResolver& resolver_;
-  std::map<uint64_t, Join> joins_;
+  std::map<PendingCall, Join> joins_;
   LogIndex authorized_at_;  // version of the metadata
 };
 

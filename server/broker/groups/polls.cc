@@ -6,9 +6,9 @@
 #include <optional>
 #include <utility>
 
+#include "server/broker/coordinators/subscriptions.h"
 #include "server/broker/groups/group_access.h"
 #include "server/broker/groups/group_rules.h"
-#include "server/broker/groups/subscriptions.h"
 #include "server/broker/limits.h"
 #include "server/coordinator/groups/limits.h"
 #include "server/partition/codec.h"
@@ -63,93 +63,85 @@ Polls::Polls(const MemberContext& member, raft::Executor& workers, CoordinatorRe
 
 // --- Membership and commit
 
-void Polls::Begin(uint64_t id, const v1::PollRequest& request) {
-  if (Status status = CheckPoll(request); !status.ok()) return member_.board.Fail(id, status);
-  const Result<GroupId> coordinator = coordinators_.GroupFor(request.group());
-  if (!coordinator.ok()) return member_.board.Fail(id, coordinator.status());
-  coordinators_.CoordinatorOf(*coordinator).WhenReady([this, id, request](const Status& status) {
-    if (!status.ok()) return member_.board.Fail(id, status);
-    Serve(id, request, false);
-  });
+void Polls::Begin(const PollCall& call) {
+  if (Status status = CheckPoll(call.request()); !status.ok()) return call.Fail(status);
+  coordinators_.WhenReady(call, coordinators_.GroupFor(call.request().group()), std::bind_front(&Polls::Serve, this, call, false));
 }
 
-groups::PollCall Polls::CallOf(uint64_t id, const v1::PollRequest& request, const groups::PollToken& done) const {
-  groups::PollCall call{
-      .from = MemberCallOf(request, member_.board.CallerOf(id)), .done = done, .skip = {}, .transactional = request.transactional()};
+groups::PollCall Polls::CallOf(PendingCall call, const v1::PollRequest& request, const groups::PollToken& done) const {
+  groups::PollCall poll{.from = MemberCallOf(request, call.caller()), .done = done, .skip = {}, .transactional = request.transactional()};
   if (request.has_skip()) {
     const metadata::Topic* topic = member_.image().FindTopic(metadata::kDefaultNamespace, request.skip().topic());
     if (topic != nullptr) {
-      call.skip = {.partition = {.topic = topic->id, .partition = static_cast<uint32_t>(request.skip().partition())},
+      poll.skip = {.partition = {.topic = topic->id, .partition = static_cast<uint32_t>(request.skip().partition())},
                    .offset = Offset{static_cast<uint64_t>(request.skip().offset())}};
     }
   }
-  return call;
+  return poll;
 }
 
-void Polls::Serve(uint64_t id, const v1::PollRequest& request, bool synced) {
-  const Caller* caller = member_.board.CallerOf(id);
-  if (caller == nullptr) return;  // the call has timed out
-  const GroupId coordinator_id = *coordinators_.GroupFor(request.group());
-  Coordinator& coordinator = coordinators_.CoordinatorOf(coordinator_id);
-  if (!coordinator.ready()) return member_.board.Fail(id, Status(Reason::kNoLeader, "the coordinator moved; retry shortly"));
+void Polls::Serve(const PollCall& call, bool synced, Coordinator& coordinator) {
+  const v1::PollRequest& request = call.request();
+  const Caller* caller = call.caller();
   const Result<groups::PollToken> done = groups::DecodePollToken(request.done());
-  if (!done.ok()) return member_.board.Fail(id, done.status());
+  if (!done.ok()) return call.Fail(done.status());
   for (const auto& [partition, offset] : done->offsets) {
-    if (Status status = AuthorizePartition(member_, caller->principal, partition); !status.ok()) return member_.board.Fail(id, status);
+    if (Status status = AuthorizePartition(member_, caller->principal, partition); !status.ok()) return call.Fail(status);
   }
   const SubscriptionMatch asked = MatchSubscription(member_.image(), request.topics());
   if (asked.missing && !synced) {
     // The topic may just have been created through another node.
-    return member_.board.SyncMetadata([this, id, request](const Status&) { Serve(id, request, true); });
+    return member_.board.SyncMetadata([this, call, group = coordinator.group()](const Status&) {
+      coordinators_.WhenReady(call, group, std::bind_front(&Polls::Serve, this, call, true));
+    });
   }
-  if (asked.nothing_there && request.done().empty()) return member_.board.Fail(id, NoSuchTopic(*asked.missing));
+  if (asked.nothing_there && request.done().empty()) return call.Fail(NoSuchTopic(*asked.missing));
   const Caller client = *caller;
   groups::Group& group = coordinator.groups().Make(request.group());
   const groups::Now now = coordinator.now();
   group.SetClusterView(ViewOf(member_.metadata));
-  if (Status status = FollowSubscription(member_.image(), request.topics(), &group, now); !status.ok())
-    return member_.board.Fail(id, status);
-  Result<groups::PollGrant> grant = group.Poll(CallOf(id, request, *done), now);
+  if (Status status = FollowSubscription(member_.image(), request.topics(), &group, now); !status.ok()) return call.Fail(status);
+  Result<groups::PollGrant> grant = group.Poll(CallOf(call, request, *done), now);
   coordinator.WriteSoon();  // the write runs while the partitions are fetched
-  if (!grant.ok()) return member_.board.Fail(id, grant.status());
+  if (!grant.ok()) return call.Fail(grant.status());
 
-  Poll& poll = polls_[id];
-  poll.request = request;
+  Poll& poll = polls_[call];
+  poll.request = call.shared_request();
   poll.caller = client;
   poll.caller.group = request.group();
   poll.caller.require_leader = false;  // it applied to the coordinator only
-  poll.coordinator = coordinator_id;
+  poll.coordinator = coordinator.group();
   poll.grant = *std::move(grant);
-  poll.until = coordinators_.WaitUntil(id, WaitOf(request));
+  poll.until = coordinators_.WaitUntil(call, WaitOf(request));
   if (asked.missing) AddMissing(*asked.missing, poll.response.mutable_notices());
-  EndOthersOf(id, poll);
+  EndOthersOf(call, poll);
   resolver_.FollowRecoveries(poll.grant.partitions, &group, now, poll.response.mutable_notices());
-  coordinators_.NoteChange(coordinator_id, request.group());
-  if (polls_.contains(id)) ResolveOffsets(id, polls_.at(id));
+  coordinators_.NoteChange(coordinator.group(), request.group());
+  if (polls_.contains(call)) ResolveOffsets(call, polls_.at(call));
 }
 
-void Polls::ResolveOffsets(uint64_t id, const Poll& poll) {
+void Polls::ResolveOffsets(PendingCall call, const Poll& poll) {
   const OffsetResolver::Search search{.coordinator = poll.coordinator,
-                                      .group = poll.request.group(),
-                                      .start = poll.request.start(),
+                                      .group = poll.request->group(),
+                                      .start = poll.request->start(),
                                       .caller = poll.caller,
                                       .deadline = std::max(poll.until, member_.time.In(kAfterError))};
-  resolver_.Find(search, poll.grant.partitions, [this, id] {
-    const auto found = polls_.find(id);
-    if (found != polls_.end() && found->second.stage == Stage::kResolvingOffsets) Read(id);
+  resolver_.Find(search, poll.grant.partitions, [this, call] {
+    const auto found = polls_.find(call);
+    if (found != polls_.end() && found->second.stage == Stage::kResolvingOffsets) Read(call);
   });
 }
 
 // A member has at most one pending poll.
-void Polls::EndOthersOf(uint64_t id, const Poll& poll) {
-  std::vector<uint64_t> others;
+void Polls::EndOthersOf(PendingCall call, const Poll& poll) {
+  std::vector<PendingCall> others;
   for (const auto& [other, waiting] : polls_) {
-    if (other != id && waiting.stage != Stage::kEnding && waiting.request.group() == poll.request.group() &&
-        waiting.request.member() == poll.request.member()) {
+    if (other != call && waiting.stage != Stage::kEnding && waiting.request->group() == poll.request->group() &&
+        waiting.request->member() == poll.request->member()) {
       others.push_back(other);
     }
   }
-  for (const uint64_t other : others) End(other);
+  for (const PendingCall other : others) End(other);
 }
 
 v1::PollNotice& Polls::Notice(Poll* poll, v1::PollNoticeKind kind, const PartitionId& partition) {
@@ -167,24 +159,24 @@ void Polls::ReportNotReceivable(Poll* poll, const PartitionId& partition, const 
 
 groups::Group* Polls::GroupOf(const Poll& poll) {
   Coordinator& coordinator = coordinators_.CoordinatorOf(poll.coordinator);
-  return coordinator.ready() ? coordinator.groups().Find(poll.request.group()) : nullptr;
+  return coordinator.ready() ? coordinator.groups().Find(poll.request->group()) : nullptr;
 }
 
 // --- Reading
 
-void Polls::Read(uint64_t id) {
-  Poll& poll = polls_.at(id);
+void Polls::Read(PendingCall call) {
+  Poll& poll = polls_.at(call);
   groups::Group* group = GroupOf(poll);
-  if (group == nullptr) return End(id);
+  if (group == nullptr) return End(call);
   // The notice of a missing topic does not end the wait.
   const bool news = std::any_of(poll.response.notices().begin(), poll.response.notices().end(),
                                 [](const v1::PollNotice& notice) { return notice.kind() != v1::POLL_NOTICE_KIND_TOPIC_MISSING; });
-  if (news || group->NeedsRebalance(poll.request.member())) poll.until = 0;
+  if (news || group->NeedsRebalance(poll.request->member())) poll.until = 0;
   std::vector<PollRead>& reads = poll.reads;
-  if (!poll.request.paused()) reads = ReadsOf(&poll, *group);
+  if (!poll.request->paused()) reads = ReadsOf(&poll, *group);
   if (reads.empty()) {
     poll.stage = Stage::kWaiting;
-    if (poll.until <= member_.time.now()) End(id);
+    if (poll.until <= member_.time.now()) End(call);
     return;
   }
   poll.stage = Stage::kReading;
@@ -198,10 +190,10 @@ void Polls::Read(uint64_t id) {
   // first record of its partition.
   const bool suspected_poison = std::any_of(poll.grant.partitions.begin(), poll.grant.partitions.end(),
                                             [](const HeldPartition& held) { return held.suspected_poison; });
-  if (!suspected_poison && !poll.request.has_skip()) poll.narrow = backlogs_.Narrow(reads, RecordsWanted(poll.request));
-  if (poll.narrow.empty()) return FetchAll(id);
+  if (!suspected_poison && !poll.request->has_skip()) poll.narrow = backlogs_.Narrow(reads, RecordsWanted(*poll.request));
+  if (poll.narrow.empty()) return FetchAll(call);
   poll.narrow_until = member_.time.In(limits::kFetchGatherMax);
-  Fetch(id, poll.narrow, Duration::zero());
+  Fetch(call, poll.narrow, Duration::zero());
 }
 
 // The grant may be outdated: a start offset was resolved, or the offsets were reset.
@@ -222,7 +214,7 @@ std::vector<PollRead> Polls::ReadsOf(Poll* poll, const groups::Group& group) {
       continue;
     }
     if (!state.next || state.mark != held.mark) continue;
-    if (state.not_receivable_bytes > AnswerBytes(poll->request) && now - state.not_receivable_at < kNotReceivableFor) {
+    if (state.not_receivable_bytes > AnswerBytes(*poll->request) && now - state.not_receivable_at < kNotReceivableFor) {
       ReportNotReceivable(poll, held.id, {.offset = *state.next, .bytes = state.not_receivable_bytes});
       continue;
     }
@@ -231,13 +223,13 @@ std::vector<PollRead> Polls::ReadsOf(Poll* poll, const groups::Group& group) {
   return reads;
 }
 
-void Polls::FetchAll(uint64_t id) {
-  Poll& poll = polls_.at(id);
+void Polls::FetchAll(PendingCall call) {
+  Poll& poll = polls_.at(call);
   poll.narrow.clear();
-  Fetch(id, poll.reads, member_.time.Until(poll.until));
+  Fetch(call, poll.reads, member_.time.Until(poll.until));
 }
 
-void Polls::Fetch(uint64_t id, const std::vector<PollRead>& reads, Duration wait) {
+void Polls::Fetch(PendingCall call, const std::vector<PollRead>& reads, Duration wait) {
   v1::FetchRequest request;
   request.set_max_wait_ms(static_cast<int32_t>(wait / std::chrono::milliseconds(1)));
   for (const PollRead& read : reads) {
@@ -248,21 +240,21 @@ void Polls::Fetch(uint64_t id, const std::vector<PollRead>& reads, Duration wait
     wanted.set_max_bytes(static_cast<int32_t>(read.bytes_max));
     wanted.set_read_since_ms(read.since_ms);
   }
-  Poll& poll = polls_.at(id);
+  Poll& poll = polls_.at(call);
   poll.fetch = next_fetch_++;
-  fetches_.Begin(poll.fetch, request, poll.caller, [this, id](Result<FetchAnswer> answer) { OnFetched(id, std::move(answer)); });
+  fetches_.Begin(poll.fetch, request, poll.caller, [this, call](Result<FetchAnswer> answer) { OnFetched(call, std::move(answer)); });
 }
 
-void Polls::OnFetched(uint64_t id, Result<FetchAnswer> answer) {
-  const auto found = polls_.find(id);
+void Polls::OnFetched(PendingCall call, Result<FetchAnswer> answer) {
+  const auto found = polls_.find(call);
   if (found == polls_.end()) return;
   Poll& poll = found->second;
-  if (!answer.ok()) return Fail(id, answer.status());
+  if (!answer.ok()) return Fail(call, answer.status());
   groups::Group* group = GroupOf(poll);
-  if (group == nullptr) return End(id);
-  backlogs_.Learn(*answer, RecordsWanted(poll.request));
-  if (!poll.narrow.empty() && !Suffices(poll.narrow, *answer, RecordsWanted(poll.request))) return FetchAll(id);
-  if (SkipRecordAfterGap(&poll, group, *answer)) return FetchAll(id);
+  if (group == nullptr) return End(call);
+  backlogs_.Learn(*answer, RecordsWanted(*poll.request));
+  if (!poll.narrow.empty() && !Suffices(poll.narrow, *answer, RecordsWanted(*poll.request))) return FetchAll(call);
+  if (SkipRecordAfterGap(&poll, group, *answer)) return FetchAll(call);
   bool records = false;
   bool failed = false;
   for (const FetchedPartition& fetched : answer->partitions) {
@@ -272,8 +264,8 @@ void Polls::OnFetched(uint64_t id, Result<FetchAnswer> answer) {
     if (fetched.status.reason() == Reason::kOffsetOutOfRange) ResetOutOfRange(&poll, group, fetched);
     if (fetched.status.ok() && fetched.batches.empty()) SkipGap(poll, group, fetched);
   }
-  if (records) return Compose(id, *std::move(answer));
-  if (!failed || !poll.response.notices().empty()) return End(id);
+  if (records) return Compose(call, *std::move(answer));
+  if (!failed || !poll.response.notices().empty()) return End(call);
   poll.stage = Stage::kWaiting;
   poll.until = member_.time.In(kAfterError);
 }
@@ -291,8 +283,8 @@ void Polls::SkipGap(const Poll& poll, groups::Group* group, const FetchedPartiti
 
 // The group skips a record only at the committed offset. Only a fetch shows that a record at a later offset is the next one.
 bool Polls::SkipRecordAfterGap(Poll* poll, groups::Group* group, const FetchAnswer& answer) {
-  if (!poll->request.has_skip()) return false;
-  const v1::RecordPlace& skip = poll->request.skip();
+  if (!poll->request->has_skip()) return false;
+  const v1::RecordPlace& skip = poll->request->skip();
   const Offset offset{static_cast<uint64_t>(skip.offset())};
   const auto fetched = std::find_if(answer.partitions.begin(), answer.partitions.end(), [&skip](const FetchedPartition& each) {
     return each.partition == skip.partition() && each.topic.name() == skip.topic();
@@ -356,8 +348,8 @@ void Polls::ResetOutOfRange(Poll* poll, groups::Group* group, const FetchedParti
 }
 
 // A suspected poison record is delivered alone in its response. Such responses alternate with those for other partitions.
-void Polls::Compose(uint64_t id, FetchAnswer answer) {
-  Poll& poll = polls_.at(id);
+void Polls::Compose(PendingCall call, FetchAnswer answer) {
+  Poll& poll = polls_.at(call);
   poll.stage = Stage::kEnding;
   struct Source {
     PartitionId id;
@@ -386,8 +378,8 @@ void Polls::Compose(uint64_t id, FetchAnswer answer) {
   std::stable_sort(sources.begin(), sources.end(), [suspects_first](const Source& a, const Source& b) {
     return suspects_first ? a.suspected_poison > b.suspected_poison : a.suspected_poison < b.suspected_poison;
   });
-  const size_t records_max = RecordsWanted(poll.request);
-  workers_.Post([this, id, sources = std::move(sources), records_max, bytes_max = AnswerBytes(poll.request)]() mutable {
+  const size_t records_max = RecordsWanted(*poll.request);
+  workers_.Post([this, call, sources = std::move(sources), records_max, bytes_max = AnswerBytes(*poll.request)]() mutable {
     thread_local partition::Decompressor decompressor;
     Composed composed;
     PolledRecords records(records_max, bytes_max);
@@ -410,16 +402,16 @@ void Polls::Compose(uint64_t id, FetchAnswer answer) {
     }
     composed.records = records.bytes();
     composed.count = records.size();
-    member_.executor.Post([this, id, composed = std::move(composed)] { OnComposed(id, composed); });
+    member_.executor.Post([this, call, composed = std::move(composed)] { OnComposed(call, composed); });
   });
 }
 
-void Polls::OnComposed(uint64_t id, const Composed& composed) {
-  const auto found = polls_.find(id);
+void Polls::OnComposed(PendingCall call, const Composed& composed) {
+  const auto found = polls_.find(call);
   if (found == polls_.end()) return;
   Poll& poll = found->second;
   groups::Group* group = GroupOf(poll);
-  if (group == nullptr) return End(id);
+  if (group == nullptr) return End(call);
   if (composed.too_large) {
     const auto& [partition, record] = *composed.too_large;
     ReportNotReceivable(&poll, partition, record);
@@ -440,30 +432,30 @@ void Polls::OnComposed(uint64_t id, const Composed& composed) {
     }
   }
   poll.records = composed.records;
-  End(id);
+  End(call);
 }
 
 // --- Responding
 
-void Polls::End(uint64_t id) {
-  Poll& poll = polls_.at(id);
+void Polls::End(PendingCall call) {
+  Poll& poll = polls_.at(call);
   if (poll.stage == Stage::kReading) fetches_.Cancel(poll.fetch);
   poll.stage = Stage::kEnding;
   Coordinator& coordinator = coordinators_.CoordinatorOf(poll.coordinator);
-  coordinator.WhenWritten([this, id](const Status& status) {
-    if (!polls_.contains(id)) return;
-    if (!status.ok()) return Fail(id, status);
-    Answer(id);
+  coordinator.WhenWritten([this, call](const Status& status) {
+    if (!polls_.contains(call)) return;
+    if (!status.ok()) return Fail(call, status);
+    Answer(call);
   });
 }
 
-void Polls::Answer(uint64_t id) {
-  Poll& poll = polls_.at(id);
+void Polls::Answer(PendingCall call) {
+  Poll& poll = polls_.at(call);
   groups::Group* group = GroupOf(poll);
   if (group != nullptr) {
     const groups::Now now = coordinators_.CoordinatorOf(poll.coordinator).now();
-    group->MarkDelivered(poll.request.member(), poll.grant.token, now);
-    if (poll.grant.partitions.empty() && poll.response.notices().empty() && !group->NeedsRebalance(poll.request.member())) {
+    group->MarkDelivered(poll.request->member(), poll.grant.token, now);
+    if (poll.grant.partitions.empty() && poll.response.notices().empty() && !group->NeedsRebalance(poll.request->member())) {
       const std::string& taken_by = poll.grant.taken_by;
       AddNothingAssigned(taken_by.empty() ? HoldersOf(*group) : Quoted(taken_by) + ", which has the same instance id",
                          poll.response.mutable_notices());
@@ -472,58 +464,58 @@ void Polls::Answer(uint64_t id) {
   }
   poll.response.set_token(groups::Encode(poll.grant.token));
   std::string bytes = poll.response.SerializeAsString() + poll.records;
-  polls_.erase(id);
-  member_.board.AnswerBytes(id, std::move(bytes));
+  polls_.erase(call);
+  call.RespondBytes(std::move(bytes));
 }
 
-void Polls::Fail(uint64_t id, const Status& status) {
-  const auto found = polls_.find(id);
+void Polls::Fail(PendingCall call, const Status& status) {
+  const auto found = polls_.find(call);
   if (found == polls_.end()) return;
   if (found->second.stage == Stage::kReading) fetches_.Cancel(found->second.fetch);
   polls_.erase(found);
-  member_.board.Fail(id, status);
+  call.Fail(status);
 }
 
 void Polls::EndAllOf(const std::string& group) {
-  std::vector<uint64_t> waiting;
-  for (const auto& [id, poll] : polls_) {
-    if (poll.request.group() == group && poll.stage != Stage::kEnding) waiting.push_back(id);
+  std::vector<PendingCall> waiting;
+  for (const auto& [call, poll] : polls_) {
+    if (poll.request->group() == group && poll.stage != Stage::kEnding) waiting.push_back(call);
   }
-  for (const uint64_t id : waiting) End(id);
+  for (const PendingCall call : waiting) End(call);
 }
 
 void Polls::OnDropped(GroupId group, const Status& why) {
-  std::vector<uint64_t> lost;
-  for (const auto& [id, poll] : polls_) {
-    if (poll.coordinator == group) lost.push_back(id);
+  std::vector<PendingCall> lost;
+  for (const auto& [call, poll] : polls_) {
+    if (poll.coordinator == group) lost.push_back(call);
   }
-  for (const uint64_t id : lost) Fail(id, why);
+  for (const PendingCall call : lost) Fail(call, why);
 }
 
 bool Polls::ShouldPollAgain(const Poll& poll, const groups::Group& group) {
   const auto is_freed = [&group](const PartitionId& partition) { return !group.HasPendingOffset(partition); };
-  return group.NeedsRebalance(poll.request.member()) || std::any_of(poll.held_back.begin(), poll.held_back.end(), is_freed);
+  return group.NeedsRebalance(poll.request->member()) || std::any_of(poll.held_back.begin(), poll.held_back.end(), is_freed);
 }
 
 void Polls::OnGroupChanged(GroupId coordinator, const std::string& name) {
-  std::vector<uint64_t> unsettled;
-  for (auto& [id, poll] : polls_) {
-    if (poll.coordinator != coordinator || poll.request.group() != name) continue;
+  std::vector<PendingCall> unsettled;
+  for (auto& [call, poll] : polls_) {
+    if (poll.coordinator != coordinator || poll.request->group() != name) continue;
     if (poll.stage != Stage::kReading && poll.stage != Stage::kWaiting) continue;
     const groups::Group* group = GroupOf(poll);
-    if (group == nullptr || ShouldPollAgain(poll, *group)) unsettled.push_back(id);
+    if (group == nullptr || ShouldPollAgain(poll, *group)) unsettled.push_back(call);
   }
-  for (const uint64_t id : unsettled) End(id);
+  for (const PendingCall call : unsettled) End(call);
 }
 
 void Polls::Reauthorize() {
-  std::map<uint64_t, Status> denied;
-  for (const auto& [id, poll] : polls_) {
-    const auto& topics = poll.request.topics();
-    Status status = AuthorizeSubscription(member_, poll.caller.principal, poll.request.group(), {topics.begin(), topics.end()});
-    if (!status.ok()) denied.emplace(id, std::move(status));
+  std::map<PendingCall, Status> denied;
+  for (const auto& [call, poll] : polls_) {
+    const auto& topics = poll.request->topics();
+    Status status = AuthorizeSubscription(member_, poll.caller.principal, poll.request->group(), {topics.begin(), topics.end()});
+    if (!status.ok()) denied.emplace(call, std::move(status));
   }
-  for (const auto& [id, status] : denied) Fail(id, status);
+  for (const auto& [call, status] : denied) Fail(call, status);
 }
 
 void Polls::Tick() {
@@ -533,19 +525,19 @@ void Polls::Tick() {
     backlogs_.Clear();
     clear_backlogs_at_ = member_.time.In(kBacklogsKept);
   }
-  std::vector<uint64_t> over;
-  for (const auto& [id, poll] : polls_) {
+  std::vector<PendingCall> over;
+  for (const auto& [call, poll] : polls_) {
     if (poll.stage == Stage::kReading && !poll.narrow.empty() && poll.narrow_until <= member_.time.now()) {
       // An unresponsive leader must not delay the member's other partitions.
       fetches_.Cancel(poll.fetch);
       backlogs_.Forget(poll.narrow);
-      FetchAll(id);
+      FetchAll(call);
     }
     // A fetch that outlasts its wait has found no leader for any partition.
     const raft::Tick until = poll.stage == Stage::kReading ? poll.until + member_.time.Ticks(kAfterError) : poll.until;
-    if ((poll.stage == Stage::kWaiting || poll.stage == Stage::kReading) && until <= member_.time.now()) over.push_back(id);
+    if ((poll.stage == Stage::kWaiting || poll.stage == Stage::kReading) && until <= member_.time.now()) over.push_back(call);
   }
-  for (const uint64_t id : over) End(id);
+  for (const PendingCall call : over) End(call);
 }
 
 }  // namespace flotilla::broker

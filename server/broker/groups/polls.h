@@ -1,14 +1,13 @@
 // GroupService.Poll on the group's coordinator. A poll first updates the membership and commits its token. Then it fetches the member's
 // partitions from their leaders until there are records or the wait ends.
 //
-//   polls.Begin(id, request);          // of the board; answered there
-//
 // A pending poll returns empty as soon as its member should call again: a newer poll of the member arrived, a rebalance affects it, or a
 // transaction marker has freed a partition that pending offsets held back. Executor only.
 #pragma once
 
 #include <cstdint>
 #include <map>
+#include <memory>
 #include <string>
 #include <vector>
 
@@ -20,12 +19,14 @@
 
 namespace flotilla::broker {
 
+using PollCall = Call<v1::PollRequest, v1::PollResponse>;
+
 class Polls final {
  public:
   // `workers`: where batches are decompressed.
   Polls(const MemberContext& member, raft::Executor& workers, CoordinatorRegistry& coordinators, OffsetResolver& resolver);
 
-  void Begin(uint64_t id, const v1::PollRequest& request);
+  void Begin(const PollCall& call);
 
   // Ends the group's pending polls after its offsets were reset or deleted, so that its members call again.
   void EndAllOf(const std::string& group);
@@ -42,7 +43,7 @@ class Polls final {
     kEnding,   // the response is being built, or waits for the coordinator's write
   };
   struct Poll {
-    v1::PollRequest request;
+    std::shared_ptr<const v1::PollRequest> request;
     Caller caller;
     GroupId coordinator;
     Stage stage = Stage::kResolvingOffsets;
@@ -59,14 +60,14 @@ class Polls final {
   };
   struct Composed;
 
-  void Serve(uint64_t id, const v1::PollRequest& request, bool synced);
-  groups::PollCall CallOf(uint64_t id, const v1::PollRequest& request, const groups::PollToken& done) const;
-  void ResolveOffsets(uint64_t id, const Poll& poll);
-  void Read(uint64_t id);
+  void Serve(const PollCall& call, bool synced, Coordinator& coordinator);
+  groups::PollCall CallOf(PendingCall call, const v1::PollRequest& request, const groups::PollToken& done) const;
+  void ResolveOffsets(PendingCall call, const Poll& poll);
+  void Read(PendingCall call);
   std::vector<PollRead> ReadsOf(Poll* poll, const groups::Group& group);
-  void Fetch(uint64_t id, const std::vector<PollRead>& reads, Duration wait);
-  void FetchAll(uint64_t id);
-  void OnFetched(uint64_t id, Result<FetchAnswer> answer);
+  void Fetch(PendingCall call, const std::vector<PollRead>& reads, Duration wait);
+  void FetchAll(PendingCall call);
+  void OnFetched(PendingCall call, Result<FetchAnswer> answer);
   // Handles a committed offset that is outside the log.
   void ResetOutOfRange(Poll* poll, groups::Group* group, const FetchedPartition& fetched);
   void SkipGap(const Poll& poll, groups::Group* group, const FetchedPartition& fetched);
@@ -74,15 +75,15 @@ class Polls final {
   bool SkipRecordAfterGap(Poll* poll, groups::Group* group, const FetchAnswer& answer);
   // Compacted topics: records since when the group reads, and adds a notice if it may have missed tombstones.
   void FollowReadTime(Poll* poll, groups::Group* group, const FetchedPartition& fetched);
-  void Compose(uint64_t id, FetchAnswer answer);
-  void OnComposed(uint64_t id, const Composed& composed);
+  void Compose(PendingCall call, FetchAnswer answer);
+  void OnComposed(PendingCall call, const Composed& composed);
   // Responds once the coordinator's state is committed.
-  void End(uint64_t id);
-  void Answer(uint64_t id);
-  void Fail(uint64_t id, const Status& status);
+  void End(PendingCall call);
+  void Answer(PendingCall call);
+  void Fail(PendingCall call, const Status& status);
   // Fails the pending polls whose caller has lost a permission.
   void Reauthorize();
-  void EndOthersOf(uint64_t id, const Poll& poll);
+  void EndOthersOf(PendingCall call, const Poll& poll);
   static bool ShouldPollAgain(const Poll& poll, const groups::Group& group);
   groups::Group* GroupOf(const Poll& poll);
   v1::PollNotice& Notice(Poll* poll, v1::PollNoticeKind kind, const groups::PartitionId& partition);
@@ -97,7 +98,7 @@ class Polls final {
   uint64_t next_fetch_ = 1;
   Backlogs backlogs_;
   raft::Tick clear_backlogs_at_ = 0;
-  std::map<uint64_t, Poll> polls_;
+  std::map<PendingCall, Poll> polls_;
   LogIndex authorized_at_;  // version of the metadata
 };
 

@@ -21,6 +21,8 @@ class FenceCalls {
   void Tick();
 
  private:
+  using RaiseFenceCall = Call<v1::RaiseFenceRequest, v1::RaiseFenceResponse>;
+  using RaiseOwnCall = Call<internal::v1::RaiseOwnFenceRequest, v1::RaiseFenceResponse>;
   // A RaiseFence of a client.
   struct Raising {
     internal::v1::RaiseOwnFenceRequest request;
@@ -29,7 +31,7 @@ class FenceCalls {
   };
   // A partition that knows the token, but may still commit appends of earlier holders.
   struct Draining {
-    uint64_t call;
+    RaiseOwnCall call;
     GroupId group;
     Term term;
     Offset end;
@@ -37,20 +39,20 @@ class FenceCalls {
 
   void AskCoordinator(const Fence& fence, const std::function<void(const Status&)>& then);
 
-  void Raise(uint64_t call, const v1::RaiseFenceRequest& request);
-  void OnChecked(uint64_t call, const v1::RaiseFenceRequest& request, const Result<std::string>& holds);
-  void NotifyPartitions(uint64_t call, const v1::RaiseFenceRequest& request, const Status& synced);
-  void NotifyNext(uint64_t call);
-  void OnNotified(uint64_t call, const Result<std::string>& answer);
+  void Raise(const RaiseFenceCall& call);
+  void OnChecked(const RaiseFenceCall& call, const Result<std::string>& holds);
+  void NotifyPartitions(const RaiseFenceCall& call, const Status& synced);
+  void NotifyNext(const RaiseFenceCall& call);
+  void OnNotified(const RaiseFenceCall& call, const Result<std::string>& answer);
 
-  void RaiseOwn(uint64_t call, const internal::v1::RaiseOwnFenceRequest& request);
-  void OnAdmitted(uint64_t call, GroupId group, const FenceGate::Check& check);
+  void RaiseOwn(const RaiseOwnCall& call);
+  void OnAdmitted(const RaiseOwnCall& call, GroupId group, const FenceGate::Check& check);
   void Drain(const Draining& draining);
 
   const MemberContext member_;
   CoordinatorRouter& router_;
   LeadershipChecks& leadership_;
-  std::map<uint64_t, Raising> raisings_;  // by call
+  std::map<PendingCall, Raising> raisings_;
   std::vector<Draining> draining_;
 };
 

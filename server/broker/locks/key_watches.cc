@@ -99,7 +99,7 @@ void KeyWatches::Follow(const std::string& root) {
   request.mutable_watch()->set_start_revision(feed.begun ? feed.history.next_revision() : 0);
   request.set_wait(feed.begun);
   feed.asking = true;
-  registry_.router.SendWithin(kCoordinatorSilenceMax, request, std::bind_front(&KeyWatches::OnChanges, this, root));
+  registry_.router.SendWithin(kCoordinatorSilenceMax, ShareRequest(request), std::bind_front(&KeyWatches::OnChanges, this, root));
 }
 
 void KeyWatches::OnChanges(const std::string& root, const Result<std::string>& answer) {

@@ -40,54 +40,48 @@ auto& EntriesOf(v1::ListRootsResponse& page) { return *page.mutable_roots(); }
 std::string_view EntryName(const v1::LockState& lock) { return lock.name(); }
 std::string_view EntryName(const std::string& root) { return root; }
 
-// `page` has the merged pages of several coordinators, and a page token if one of them has more entries.
+// A page token stays if one of the coordinators has more entries.
 template <typename Response>
-void CutToPage(int32_t page_size, Response& page) {
-  auto& entries = EntriesOf(page);
+Response MergeLockPages(int32_t page_size, const std::vector<Response>& pages) {
+  Response merged;
+  for (const Response& page : pages) merged.MergeFrom(page);
+  auto& entries = EntriesOf(merged);
   std::sort(entries.pointer_begin(), entries.pointer_end(), [](const auto* a, const auto* b) { return EntryName(*a) < EntryName(*b); });
-  if (entries.size() <= page_size) return;
+  if (entries.size() <= page_size) return merged;
   entries.DeleteSubrange(page_size, entries.size() - page_size);
-  page.set_next_page_token(std::string(EntryName(*entries.rbegin())));
+  merged.set_next_page_token(std::string(EntryName(*entries.rbegin())));
+  return merged;
 }
 
 }  // namespace
 
-template <typename Request>
-void LockCalls::Register(std::string_view method, std::function<void(uint64_t, const Request&)> serve) {
-  member_.board.Register<Request>(method, {.serve = std::move(serve)});
-}
-
 template <typename Request, typename Response>
-void LockCalls::Read(uint64_t call, const Request& request, std::string_view path,
+void LockCalls::Read(const Call<Request, Response>& call, std::string_view path,
                      Result<Response> (*rule)(const locks::Store&, const Request&)) {
-  if (const Status valid = locks::Check(request); !valid.ok()) return member_.board.Fail(call, valid);
-  const auto answer_from = [this, call, request, rule](const locks::Store* copy) {
-    if (copy == nullptr) return router_.Forward(call, request);
-    member_.board.Answer(call, *rule(*copy, request));
+  if (const Status valid = locks::Check(call.request()); !valid.ok()) return call.Fail(valid);
+  const auto answer_from = [this, call, rule](const locks::Store* copy) {
+    copy == nullptr ? router_.Forward(call, call.parsed()) : call.Respond(rule(*copy, call.request()));
   };
-  if (!request.stale_ok() || coordinators_.topic() == nullptr) return answer_from(nullptr);
+  if (!call.request().stale_ok() || coordinators_.topic() == nullptr) return answer_from(nullptr);
   copies_.WithCopy(*coordinators_.GroupForPath(path), answer_from);
 }
 
-template <typename Response>
-void LockCalls::Write(uint64_t call, const v1::TransactRequest& request) {
-  if (const Status valid = locks::Check(request); !valid.ok()) return member_.board.Fail(call, valid);
-  const bool repeatable = !request.request_id().empty();
-  const auto respond = [this, call, repeatable](const Result<std::string>& answer) {
+template <typename Handle>
+void LockCalls::Write(const Handle& call, const v1::TransactRequest& request) {
+  if (const Status valid = locks::Check(request); !valid.ok()) return call.Fail(valid);
+  router_.Send(call, ShareRequest(request), [call](const Result<std::string>& answer) {
     const Result<v1::TransactResponse> done = Decoded<v1::TransactResponse>(answer);
-    if (repeatable && IsUnanswered(done.status())) {
+    if (!call.request().request_id().empty() && IsUnanswered(done.status())) {
       // NO_LEADER would promise that no attempt was applied.
-      return member_.board.Fail(call,
-                                Refuse(Refusal::kDeadlineExceeded,
-                                       "the coordinator did not answer in time, and a majority of its nodes may be missing; the write "
-                                       "may have been applied: retry it with the same request_id"));
+      return call.Fail(Refuse(Refusal::kDeadlineExceeded,
+                              "the coordinator did not answer in time, and a majority of its nodes may be missing; the write "
+                              "may have been applied: retry it with the same request_id"));
     }
-    if (!done.ok()) return member_.board.Fail(call, done.status());
-    Response response;
+    if (!done.ok()) return call.Fail(done.status());
+    typename Handle::Response response;
     FillResponse(*done, &response);
-    member_.board.Answer(call, response);
-  };
-  router_.Send(call, request, respond);
+    call.Respond(response);
+  });
 }
 
 LockCalls::LockCalls(const MemberContext& member, const Surroundings& around, Random random)
@@ -96,67 +90,41 @@ LockCalls::LockCalls(const MemberContext& member, const Surroundings& around, Ra
       random_(random),
       router_(kLockService, member.board, member.metadata, member.time),
       handler_(member, around.coordinators, router_, [this, secret = around.secret_number] { return secret ? secret() : random_.Next(); }),
-      waits_(member.board, member.time.clock(), router_, random_.Fork()),
+      waits_(member.time.clock(), router_, random_.Fork()),
       fences_(member, router_, around.coordinators.leadership()),
       copies_(member, around.store, around.readers),
       streams_{.time = member.time, .router = router_, .options = around.streams},
       watches_(streams_) {
   // LockHandler registers the calls that are forwarded unchanged.
-  Register<v1::ListLocksRequest>("/flotilla.v1.CoordinationService/ListLocks", std::bind_front(&LockCalls::ListLocks, this));
-  Register<v1::ListRootsRequest>("/flotilla.v1.CoordinationService/ListRoots", std::bind_front(&LockCalls::ListRoots, this));
-  Register<v1::LockRequest>("/flotilla.v1.CoordinationService/Lock",
-                            [this](uint64_t call, const auto& lock) { waits_.Begin(call, lock, ""); });
+  router_.RegisterLocal<ListLocksCall>("ListLocks", std::bind_front(&LockCalls::ListLocks, this));
+  router_.RegisterLocal<ListRootsCall>("ListRoots", std::bind_front(&LockCalls::ListRoots, this));
+  Register<v1::LockRequest, v1::LockResponse>("Lock", [this](const auto& call) { waits_.Begin(call, call.request(), ""); });
   // The messages of Resign have the fields of Unlock's, and the answer of Campaign those of Lock's.
-  Register<v1::UnlockRequest>("/flotilla.v1.CoordinationService/Resign",
-                              [this](uint64_t call, const auto& unlock) { router_.Forward(call, unlock); });
-  Register<v1::CampaignRequest>("/flotilla.v1.CoordinationService/Campaign",
-                                [this](uint64_t call, const auto& campaign) { waits_.Begin(call, AsLock(campaign), campaign.value()); });
-  Register<v1::GetRequest>("/flotilla.v1.CoordinationService/Get",
-                           [this](uint64_t call, const auto& get) { Read(call, get, get.key(), locks::Get); });
-  Register<v1::RangeRequest>("/flotilla.v1.CoordinationService/Range",
-                             [this](uint64_t call, const auto& range) { Read(call, range, range.prefix(), locks::Range); });
-  Register<v1::PutRequest>("/flotilla.v1.CoordinationService/Put",
-                           [this](uint64_t call, const auto& put) { Write<v1::PutResponse>(call, locks::AsTransaction(put)); });
-  Register<v1::DeleteRequest>("/flotilla.v1.CoordinationService/Delete", [this](uint64_t call, const auto& removal) {
-    Write<v1::DeleteResponse>(call, locks::AsTransaction(removal));
-  });
-  Register<v1::TransactRequest>("/flotilla.v1.CoordinationService/Transact",
-                                [this](uint64_t call, const auto& transaction) { Write<v1::TransactResponse>(call, transaction); });
+  Register<v1::UnlockRequest, v1::UnlockResponse>("Resign", [this](const auto& call) { router_.Forward(call, call.parsed()); });
+  Register<v1::CampaignRequest, v1::LockResponse>(
+      "Campaign", [this](const auto& call) { waits_.Begin(call, AsLock(call.request()), call.request().value()); });
+  Register<v1::GetRequest, v1::GetResponse>("Get", [this](const auto& call) { Read(call, call.request().key(), locks::Get); });
+  Register<v1::RangeRequest, v1::RangeResponse>("Range", [this](const auto& call) { Read(call, call.request().prefix(), locks::Range); });
+  Register<v1::PutRequest, v1::PutResponse>("Put", [this](const auto& call) { Write(call, locks::AsTransaction(call.request())); });
+  Register<v1::DeleteRequest, v1::DeleteResponse>("Delete",
+                                                  [this](const auto& call) { Write(call, locks::AsTransaction(call.request())); });
+  Register<v1::TransactRequest, v1::TransactResponse>("Transact", [this](const auto& call) { Write(call, call.request()); });
 }
 
-template <typename Response, typename OwnRequest>
-void LockCalls::ListAll(uint64_t call, OwnRequest own, uint32_t partitions) {
-  struct Listing {
-    Response page;
-    uint32_t unanswered = 0;
-  };
-  const auto listing = std::make_shared<Listing>();
-  listing->unanswered = partitions;
-  const auto on_answer = [this, call, listing, page_size = locks::PageSizeOf(own.list())](const Result<std::string>& answer) {
-    const Result<Response> part = Decoded<Response>(answer);
-    part.ok() ? listing->page.MergeFrom(*part) : member_.board.Fail(call, part.status());
-    if (--listing->unanswered != 0) return;
-    CutToPage(page_size, listing->page);
-    member_.board.Answer(call, listing->page);
-  };
-  for (uint32_t partition = 0; partition < partitions; ++partition) {
-    own.set_partition(partition);
-    router_.Send(call, own, on_answer);
-  }
-}
-
-void LockCalls::ListLocks(uint64_t call, const v1::ListLocksRequest& request) {
-  if (const Status valid = locks::Check(request); !valid.ok()) return member_.board.Fail(call, valid);
+void LockCalls::ListLocks(const ListLocksCall& call) {
+  if (const Status valid = locks::Check(call.request()); !valid.ok()) return call.Fail(valid);
   internal::v1::ListOwnLocksRequest own;
-  *own.mutable_list() = request;
-  ListAll<v1::ListLocksResponse>(call, own, locks::IsEveryRoot(request.prefix()) ? metadata::kCoordinatorPartitions : 1);
+  *own.mutable_list() = call.request();
+  router_.ListAll(call, own, locks::IsEveryRoot(own.list().prefix()) ? metadata::kCoordinatorPartitions : 1,
+                  std::bind_front(MergeLockPages<v1::ListLocksResponse>, locks::PageSizeOf(own.list())));
 }
 
-void LockCalls::ListRoots(uint64_t call, const v1::ListRootsRequest& request) {
-  if (const Status valid = locks::Check(request); !valid.ok()) return member_.board.Fail(call, valid);
+void LockCalls::ListRoots(const ListRootsCall& call) {
+  if (const Status valid = locks::Check(call.request()); !valid.ok()) return call.Fail(valid);
   internal::v1::ListOwnRootsRequest own;
-  *own.mutable_list() = request;
-  ListAll<v1::ListRootsResponse>(call, own, metadata::kCoordinatorPartitions);
+  *own.mutable_list() = call.request();
+  router_.ListAll(call, own, metadata::kCoordinatorPartitions,
+                  std::bind_front(MergeLockPages<v1::ListRootsResponse>, locks::PageSizeOf(own.list())));
 }
 
 std::unique_ptr<ByteStream> LockCalls::OpenStream(std::string_view method, const std::string& request, const Caller& caller,

@@ -38,19 +38,21 @@ class LockCalls final : public CallService {
   LockCounters counters() const;
 
  private:
-  template <typename Request>
-  void Register(std::string_view method, std::function<void(uint64_t, const Request&)> serve);
+  using ListLocksCall = Call<v1::ListLocksRequest, v1::ListLocksResponse>;
+  using ListRootsCall = Call<v1::ListRootsRequest, v1::ListRootsResponse>;
+
+  template <typename Request, typename Response>
+  void Register(std::string_view name, std::function<void(const Call<Request, Response>&)> serve) {
+    router_.RegisterLocal(name, std::move(serve));
+  }
   // Get or Range.
   template <typename Request, typename Response>
-  void Read(uint64_t call, const Request& request, std::string_view path, Result<Response> (*rule)(const locks::Store&, const Request&));
+  void Read(const Call<Request, Response>& call, std::string_view path, Result<Response> (*rule)(const locks::Store&, const Request&));
   // Put, Delete or Transact.
-  template <typename Response>
-  void Write(uint64_t call, const v1::TransactRequest& request);
-  void ListLocks(uint64_t call, const v1::ListLocksRequest& request);
-  void ListRoots(uint64_t call, const v1::ListRootsRequest& request);
-  // Sends `own` to the first `partitions` coordinators, and responds with the first page of their merged responses.
-  template <typename Response, typename OwnRequest>
-  void ListAll(uint64_t call, OwnRequest own, uint32_t partitions);
+  template <typename Handle>
+  void Write(const Handle& call, const v1::TransactRequest& request);
+  void ListLocks(const ListLocksCall& call);
+  void ListRoots(const ListRootsCall& call);
 
   const MemberContext member_;
   const CoordinatorRegistry& coordinators_;

@@ -53,18 +53,6 @@ Result<GroupId> RaftGroupOf(const CoordinatorRegistry& coordinators, const Reque
   return coordinators.GroupForPath(PathOf(request));
 }
 
-// Without a token, a delayed duplicate could release a later grant.
-bool IsRepeatable(const v1::UnlockRequest& request) { return request.token() != 0; }
-bool IsRepeatable(const v1::ForceUnlockRequest& request) { return request.token() != 0; }
-bool IsRepeatable(const v1::TransactRequest& request) { return !request.request_id().empty(); }
-bool IsRepeatable(const google::protobuf::MessageLite&) { return true; }
-
-template <typename Response>
-Result<std::string> Encoded(const Result<Response>& response) {
-  if (!response.ok()) return response.status();
-  return response->SerializeAsString();
-}
-
 Status NotLedHere() { return Status(Reason::kNoLeader, "this node is no longer the coordinator; retry shortly"); }
 
 void Count(const locks::Store& store, LockCounters* counters) {
@@ -85,38 +73,26 @@ void Count(const locks::Store& store, LockCounters* counters) {
 
 }  // namespace
 
-template <typename Request>
-CoordinatorRouter::Route<Request> LockHandler::RouteTo(const Serve<Request>& serve) {
-  CoordinatorRouter::Route<Request> route{.group = [this](const Request& request) { return RaftGroupOf(coordinators_, request); },
-                                          .serve = [this, serve](uint64_t call, const Request& request) { Receive(call, request, serve); },
-                                          .repeatable = [](const Request& request) { return IsRepeatable(request); }};
+template <typename Request, typename Response>
+CoordinatorRouter::Route<Call<Request, Response>> LockHandler::RouteToStore(const Serve<Request>& serve) {
+  using Handle = Call<Request, Response>;
+  CoordinatorRouter::Route<Handle> route{.group = [this](const Request& request) { return RaftGroupOf(coordinators_, request); }};
   if constexpr (requires(const Request& request) { locks::Check(request); }) {
     route.check = [](const Request& request) { return locks::Check(request); };
   }
-  return route;
+  const auto receive = [this, serve](const Handle& call, Coordinator& coordinator) {
+    Advance(coordinator);
+    serve({.call = call, .coordinator = coordinator, .decided_before = coordinator.store().decided()}, call.request());
+    Settle(coordinator);
+  };
+  return RouteTo<Handle>(coordinators_, receive, std::move(route));
 }
 
 template <typename Request, typename Response, typename State>
-CoordinatorRouter::Route<Request> LockHandler::RouteToRule(Result<Response> (*rule)(State&, const Request&)) {
-  return RouteTo<Request>([this, rule](const CallContext& context, const Request& request) {
+CoordinatorRouter::Route<Call<Request, Response>> LockHandler::RouteToRule(Result<Response> (*rule)(State&, const Request&)) {
+  return RouteToStore<Request, Response>([this, rule](const CallContext& context, const Request& request) {
     Reply(context, Encoded(rule(context.coordinator.store(), request)));
   });
-}
-
-template <typename Request>
-void LockHandler::Receive(uint64_t call, const Request& request, const Serve<Request>& serve) {
-  const Result<GroupId> group = RaftGroupOf(coordinators_, request);
-  if (!group.ok()) return member_.board.Fail(call, group.status());
-  Coordinator& coordinator = coordinators_.CoordinatorOf(*group);
-  if (!coordinator.current()) {
-    return coordinator.WhenReady([this, call, request, &serve](const Status& ready) {
-      if (!ready.ok()) return member_.board.Fail(call, ready);
-      if (member_.board.CallerOf(call) != nullptr) Receive(call, request, serve);
-    });
-  }
-  Advance(coordinator);
-  serve({.call = call, .coordinator = coordinator, .decided_before = coordinator.store().decided()}, request);
-  Settle(coordinator);
 }
 
 template <typename Query>
@@ -134,34 +110,42 @@ LockHandler::LockHandler(const MemberContext& member, CoordinatorRegistry& coord
   router.Register("Unlock", RouteToRule(locks::Unlock));
   router.Register("ForceUnlock", RouteToRule(locks::ForceUnlock));
   router.Register("DescribeLock", RouteToRule(locks::DescribeLock));
-  router.Register("OpenSession", RouteTo<v1::OpenSessionRequest>(std::bind_front(&LockHandler::OpenSession, this)));
-  router.Register("KeepAlive", RouteTo<v1::KeepAliveRequest>(std::bind_front(&LockHandler::KeepAlive, this)));
+  router.Register("OpenSession",
+                  RouteToStore<v1::OpenSessionRequest, v1::OpenSessionResponse>(std::bind_front(&LockHandler::OpenSession, this)));
+  router.Register("KeepAlive", RouteToStore<v1::KeepAliveRequest, v1::KeepAliveResponse>(std::bind_front(&LockHandler::KeepAlive, this)));
   // LockCalls, the streams and the fence gate build these requests.
   router.RegisterInternal("Transact", RouteToRule(locks::Transact));
   router.RegisterInternal("Get", RouteToRule(locks::Get));
   router.RegisterInternal("Range", RouteToRule(locks::Range));
-  router.RegisterInternal("Acquire", RouteTo<AcquireRequest>(std::bind_front(&LockHandler::Acquire, this)));
-  router.RegisterInternal("ListOwnLocks",
-                          RouteTo<ListOwnLocksRequest>([this](const CallContext& context, const ListOwnLocksRequest& request) {
-                            Reply(context, locks::ListLocks(context.coordinator.store(), request.list()).SerializeAsString());
-                          }));
-  router.RegisterInternal("ListOwnRoots", RouteTo<ListOwnRootsRequest>(std::bind_front(&LockHandler::ListOwnRoots, this)));
-  router.RegisterInternal("CheckFence", RouteTo<v1::Fence>([this](const CallContext& context, const v1::Fence& fence) {
+  router.RegisterInternal("Acquire", RouteToStore<AcquireRequest, v1::LockResponse>(std::bind_front(&LockHandler::Acquire, this)));
+  router.RegisterInternal(
+      "ListOwnLocks",
+      RouteToStore<ListOwnLocksRequest, v1::ListLocksResponse>([this](const CallContext& context, const ListOwnLocksRequest& request) {
+        Reply(context, locks::ListLocks(context.coordinator.store(), request.list()).SerializeAsString());
+      }));
+  router.RegisterInternal("ListOwnRoots",
+                          RouteToStore<ListOwnRootsRequest, v1::ListRootsResponse>(std::bind_front(&LockHandler::ListOwnRoots, this)));
+  router.RegisterInternal("CheckFence",
+                          RouteToStore<v1::Fence, v1::RaiseFenceResponse>([this](const CallContext& context, const v1::Fence& fence) {
                             const Status holds = locks::CheckHolds(context.coordinator.store(), fence);
                             Reply(context, holds.ok() ? Result<std::string>(std::string()) : holds);
                           }));
-  router.RegisterInternal("ReadLeader", RouteTo<ReadLeaderRequest>([this](const CallContext& context, const ReadLeaderRequest& request) {
-                            Await(context, request.name(), request, request.has_known_token() ? kLongPollTimeout : Duration::zero());
-                          }));
-  router.RegisterInternal("ReadChanges", RouteTo<ReadChangesRequest>([this](const CallContext& context, const ReadChangesRequest& request) {
-                            Await(context, locks::RootOf(PathOf(request)), request, request.wait() ? kLongPollTimeout : Duration::zero());
-                          }));
+  router.RegisterInternal(
+      "ReadLeader",
+      RouteToStore<ReadLeaderRequest, v1::ObserveLeaderResponse>([this](const CallContext& context, const ReadLeaderRequest& request) {
+        Await(context, request.name(), request, request.has_known_token() ? kLongPollTimeout : Duration::zero());
+      }));
+  router.RegisterInternal("ReadChanges", RouteToStore<ReadChangesRequest, internal::v1::ReadChangesResponse>(
+                                             [this](const CallContext& context, const ReadChangesRequest& request) {
+                                               Await(context, locks::RootOf(PathOf(request)), request,
+                                                     request.wait() ? kLongPollTimeout : Duration::zero());
+                                             }));
 }
 
 // --- Requests
 
 void LockHandler::OpenSession(const CallContext& context, v1::OpenSessionRequest request) {
-  if (request.owner().empty()) request.set_owner(member_.board.CallerOf(context.call)->address);
+  if (request.owner().empty()) request.set_owner(context.call.caller()->address);
   std::ostringstream id;
   id << std::hex << std::setfill('0') << std::setw(16) << secret_() << std::setw(16) << secret_();
   Reply(context, Encoded(locks::OpenSession(context.coordinator.store(), request, id.str())));
@@ -174,7 +158,7 @@ void LockHandler::KeepAlive(const CallContext& context, const v1::KeepAliveReque
 }
 
 Status LockHandler::AuthorizeRenewal(const CallContext& context, const v1::KeepAliveRequest& request) const {
-  const std::string principal = member_.board.PrincipalOf(context.call);
+  const std::string principal = context.call.principal();
   const locks::Store& store = context.coordinator.store();
   if (!member_.authorizer.Enforces(principal) || !locks::FindSession(store, {.path = request.path(), .id = request.session()}).ok())
     return {};
@@ -191,7 +175,7 @@ Status LockHandler::AuthorizeRenewal(const CallContext& context, const v1::KeepA
 }
 
 void LockHandler::ListOwnRoots(const CallContext& context, const ListOwnRootsRequest& request) {
-  const std::string principal = member_.board.PrincipalOf(context.call);
+  const std::string principal = context.call.principal();
   const auto may_read = [&](std::string name, security::Extent extent) {
     const security::Need need{.action = security::Action::kRead, .kind = security::Kind::kPath, .name = std::move(name), .extent = extent};
     return security::Judge(member_.image(), principal, need).allowed;
@@ -263,10 +247,10 @@ bool LockHandler::TryAnswer(const CallContext& context, const ReadChangesRequest
   return true;
 }
 
-bool LockHandler::RetryParked(Coordinator& coordinator, uint64_t call, const Parked& parked) {
-  if (member_.board.CallerOf(call) == nullptr) return true;
+bool LockHandler::RetryParked(Coordinator& coordinator, PendingCall call, const Parked& parked) {
+  if (call.cancelled()) return true;
   if (parked.generation != coordinator.generation()) {
-    member_.executor.Post([this, call] { member_.board.Fail(call, NotLedHere()); });
+    member_.executor.Post([call] { call.Fail(NotLedHere()); });
     return true;
   }
   const CallContext context{.call = call, .coordinator = coordinator, .decided_before = coordinator.store().decided()};
@@ -276,20 +260,13 @@ bool LockHandler::RetryParked(Coordinator& coordinator, uint64_t call, const Par
 
 // --- Responses: always sent in a later task, so that no callback runs during an iteration over the parked queries.
 
-Coordinator::Then LockHandler::Responder(uint64_t call, Result<std::string> answer) {
-  return [this, call, result = std::move(answer)](const Status& sure) mutable {
-    if (!sure.ok() || !result.ok()) return member_.board.Fail(call, sure.ok() ? result.status() : sure);
-    member_.board.AnswerBytes(call, *std::move(result));
-  };
-}
-
 void LockHandler::ReplyWhenWritten(const CallContext& context, Result<std::string> answer) {
-  context.coordinator.WhenWritten(Responder(context.call, std::move(answer)));
+  context.coordinator.WhenWritten(context.call.BytesResponder(std::move(answer)));
 }
 
 void LockHandler::Reply(const CallContext& context, Result<std::string> answer) {
   if (context.coordinator.store().decided() != context.decided_before) return ReplyWhenWritten(context, std::move(answer));
-  context.coordinator.WhenConfirmed(Responder(context.call, std::move(answer)));
+  context.coordinator.WhenConfirmed(context.call.BytesResponder(std::move(answer)));
 }
 
 // --- Time

@@ -28,7 +28,7 @@ class LockHandler {
  private:
   // One request at a coordinator that is ready.
   struct CallContext {
-    uint64_t call;
+    PendingCall call;
     Coordinator& coordinator;
     uint64_t decided_before;  // the store's record count before the request
   };
@@ -46,12 +46,10 @@ class LockHandler {
 
   template <typename Request>
   using Serve = std::function<void(const CallContext&, const Request&)>;
-  template <typename Request>
-  CoordinatorRouter::Route<Request> RouteTo(const Serve<Request>& serve);
+  template <typename Request, typename Response>
+  CoordinatorRouter::Route<Call<Request, Response>> RouteToStore(const Serve<Request>& serve);
   template <typename Request, typename Response, typename State>
-  CoordinatorRouter::Route<Request> RouteToRule(Result<Response> (*rule)(State&, const Request&));
-  template <typename Request>
-  void Receive(uint64_t call, const Request& request, const Serve<Request>& serve);
+  CoordinatorRouter::Route<Call<Request, Response>> RouteToRule(Result<Response> (*rule)(State&, const Request&));
 
   void OpenSession(const CallContext& context, v1::OpenSessionRequest request);
   void KeepAlive(const CallContext& context, const v1::KeepAliveRequest& request);
@@ -68,19 +66,18 @@ class LockHandler {
   bool TryAnswer(const CallContext& context, const Claimant& claimant, bool last);
   bool TryAnswer(const CallContext& context, const internal::v1::ReadLeaderRequest& request, bool last);
   bool TryAnswer(const CallContext& context, const internal::v1::ReadChangesRequest& request, bool last);
-  bool RetryParked(Coordinator& coordinator, uint64_t call, const Parked& parked);
+  bool RetryParked(Coordinator& coordinator, PendingCall call, const Parked& parked);
 
   void Advance(Coordinator& coordinator);
   // Retries the parked queries whose lock or root changed, and schedules the write.
   void Settle(Coordinator& coordinator);
   void Reply(const CallContext& context, Result<std::string> answer);
   void ReplyWhenWritten(const CallContext& context, Result<std::string> answer);
-  Coordinator::Then Responder(uint64_t call, Result<std::string> answer);
 
   const MemberContext member_;
   CoordinatorRegistry& coordinators_;
   const std::function<uint64_t()> secret_;
-  std::map<Subject, std::map<uint64_t, Parked>> parked_;  // by call
+  std::map<Subject, std::map<PendingCall, Parked>> parked_;
   raft::Tick sweep_at_ = 0;
   uint64_t sessions_lost_ = 0;
 };

@@ -3,7 +3,7 @@
 
 #include <chrono>
 
-#include "server/broker/routing/coordinator_router.h"
+#include "server/broker/coordinators/coordinator_router.h"
 #include "server/feature_levels.h"
 
 namespace flotilla::broker {
@@ -20,6 +20,7 @@ inline constexpr CoordinatorService kLockService{.client_prefix = "/flotilla.v1.
                                                  .attempt_timeout_max = 2 * limits::kRepeatAfter,
                                                  .backoff = Duration::zero(),
                                                  .deadline_margin = Duration::zero(),
-                                                 .resends_within_attempt = false};
+                                                 .resends_within_attempt = false,
+                                                 .keeps_unknown_outcome = true};
 
 }  // namespace flotilla::broker

@@ -45,8 +45,8 @@ class LockStream : public ByteStream {
 
   void Send(const google::protobuf::MessageLite& message);
   // Calls `then` if the stream is still open. A failure ends the stream.
-  template <typename Response>
-  void Ask(const google::protobuf::MessageLite& request, std::function<void(Response)> then);
+  template <typename Response, typename Request>
+  void Ask(const Request& request, std::function<void(Response)> then);
   uint64_t number() const { return number_; }
   bool ended() const { return ended_; }
 
@@ -68,10 +68,10 @@ std::unique_ptr<LockStream> NewLeaderStream(LockStream::Registry& registry, Byte
 // CORRUPT_MESSAGE.
 Status ParseRequest(const std::string& bytes, google::protobuf::MessageLite* request);
 
-template <typename Response>
-void LockStream::Ask(const google::protobuf::MessageLite& request, std::function<void(Response)> then) {
+template <typename Response, typename Request>
+void LockStream::Ask(const Request& request, std::function<void(Response)> then) {
   registry_.router.SendWithin(
-      kCoordinatorSilenceMax, request,
+      kCoordinatorSilenceMax, ShareRequest(request),
       [&open = registry_.open, own = number_, then = std::move(then)](const Result<std::string>& answer) {
         const auto stream = open.find(own);
         if (stream == open.end() || stream->second->ended_) return;

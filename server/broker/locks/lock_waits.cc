@@ -22,58 +22,58 @@ Duration LongestWaitOf(const v1::LockRequest& request, Duration until_deadline) 
 
 }  // namespace
 
-void LockWaits::Begin(uint64_t call, const v1::LockRequest& request, const std::string& value) {
+void LockWaits::Begin(PendingCall call, const v1::LockRequest& request, const std::string& value) {
   Status valid = locks::Check(request);
   if (valid.ok()) valid = locks::CheckLimit("value", "bytes", value.size(), locks::limits::kLeaderValueBytesMax);
-  if (!valid.ok()) return board_.Fail(call, valid);
+  if (!valid.ok()) return call.Fail(valid);
   const MonotonicTime now = clock_.Now();
   Wait& wait = waits_[call];
   *wait.request.mutable_lock() = request;
   wait.request.set_value(value);
   wait.request.set_call(request.keep_place() ? 0 : random_.Next() | 1);
-  wait.until = now + LongestWaitOf(request, board_.CallerOf(call)->deadline - now);
+  wait.until = now + LongestWaitOf(request, call.caller()->deadline - now);
   SendAcquire(call);
 }
 
-void LockWaits::SendAcquire(uint64_t call) {
+void LockWaits::SendAcquire(PendingCall call) {
   Wait& wait = waits_.at(call);
   const Duration turn = std::clamp<Duration>(wait.until - clock_.Now(), Duration::zero(), kLongPollTimeout);
   wait.request.mutable_lock()->set_max_wait_ms(static_cast<int32_t>(std::chrono::ceil<milliseconds>(turn).count()));
-  router_.Send(call, wait.request, [this, call](const Result<std::string>& answer) { OnAcquireAnswer(call, answer); });
+  router_.Send(call, ShareRequest(wait.request), [this, call](const Result<std::string>& answer) { OnAcquireAnswer(call, answer); });
 }
 
-void LockWaits::OnAcquireAnswer(uint64_t call, const Result<std::string>& answer) {
+void LockWaits::OnAcquireAnswer(PendingCall call, const Result<std::string>& answer) {
   const auto found = waits_.find(call);
   if (found == waits_.end()) return;
-  const bool wanted = board_.CallerOf(call) != nullptr;
+  const bool wanted = !call.cancelled();
   const bool held = RefusalOf(answer.status()) == Refusal::kLockHeld;
   if (wanted && held && clock_.Now() < found->second.until) return SendAcquire(call);
   internal::v1::AcquireRequest request = std::move(found->second.request);
   waits_.erase(found);
-  if (wanted && answer.ok()) return board_.AnswerBytes(call, *answer);
+  if (wanted && answer.ok()) return call.RespondBytes(*answer);
   // Withdraws even if Tick already has, because that withdrawal may have overtaken this Acquire.
   Withdraw(call, std::move(request), answer.status());
 }
 
-void LockWaits::Withdraw(uint64_t call, internal::v1::AcquireRequest request, const Status& why) {
-  if (request.lock().keep_place()) return board_.Fail(call, why);
+void LockWaits::Withdraw(PendingCall call, internal::v1::AcquireRequest request, const Status& why) {
+  if (request.lock().keep_place()) return call.Fail(why);
   // Only LOCK_HELD promises that the claim is withdrawn, so only it waits for the withdrawal.
-  if (RefusalOf(why) != Refusal::kLockHeld) board_.Fail(call, why);
+  if (RefusalOf(why) != Refusal::kLockHeld) call.Fail(why);
   request.set_withdraw(true);
-  router_.SendWithin(kWithdrawWithin, request,
-                     [this, call, why](const Result<std::string>& answer) { board_.Fail(call, answer.ok() ? why : answer.status()); });
+  router_.SendWithin(kWithdrawWithin, ShareRequest(request),
+                     [call, why](const Result<std::string>& answer) { call.Fail(answer.ok() ? why : answer.status()); });
 }
 
 void LockWaits::Tick() {
-  std::map<uint64_t, internal::v1::AcquireRequest> given_up;
+  std::map<PendingCall, internal::v1::AcquireRequest> given_up;
   for (auto& [call, wait] : waits_) {
-    if (board_.CallerOf(call) == nullptr && !std::exchange(wait.withdrawn, true)) given_up.emplace(call, wait.request);
+    if (call.cancelled() && !std::exchange(wait.withdrawn, true)) given_up.emplace(call, wait.request);
   }
   for (auto& [call, request] : given_up) Withdraw(call, std::move(request), {});
 }
 
 void LockWaits::EndAll(const Status& why) {
-  for (const auto& [call, wait] : std::exchange(waits_, {})) board_.Fail(call, why);
+  for (const auto& [call, wait] : std::exchange(waits_, {})) call.Fail(why);
 }
 
 }  // namespace flotilla::broker

@@ -14,11 +14,10 @@ namespace flotilla::broker {
 
 class LockWaits {
  public:
-  LockWaits(CallBoard& board, const Clock& clock, CoordinatorRouter& router, Random random)
-      : board_(board), clock_(clock), router_(router), random_(random) {}
+  LockWaits(const Clock& clock, CoordinatorRouter& router, Random random) : clock_(clock), router_(router), random_(random) {}
 
   // `value`: what the caller publishes as a leader.
-  void Begin(uint64_t call, const v1::LockRequest& request, const std::string& value);
+  void Begin(PendingCall call, const v1::LockRequest& request, const std::string& value);
   void Tick();
   // Fails all waiting calls, so that their clients retry on other nodes. The clients keep their queue positions.
   void EndAll(const Status& why);
@@ -30,16 +29,15 @@ class LockWaits {
     bool withdrawn = false;
   };
 
-  void SendAcquire(uint64_t call);
-  void OnAcquireAnswer(uint64_t call, const Result<std::string>& answer);
+  void SendAcquire(PendingCall call);
+  void OnAcquireAnswer(PendingCall call, const Result<std::string>& answer);
   // Afterwards fails the call with `why`, if it is still pending.
-  void Withdraw(uint64_t call, internal::v1::AcquireRequest request, const Status& why);
+  void Withdraw(PendingCall call, internal::v1::AcquireRequest request, const Status& why);
 
-  CallBoard& board_;
   const Clock& clock_;
   CoordinatorRouter& router_;
   Random random_;
-  std::map<uint64_t, Wait> waits_;  // by call; each has an Acquire in flight
+  std::map<PendingCall, Wait> waits_;  // each has an Acquire in flight
 };
 
 }  // namespace flotilla::broker

@@ -97,26 +97,37 @@ std::map<std::string, std::string> DeadLetterTopicChanges(const metadata::Topic&
   return changes;
 }
 
-Status CheckDeadLetterTopic(const queues::Queue& queue, const metadata::Topic& topic, const metadata::Image& image) {
-  const auto unusable = [&](const std::string& problem) {
-    return Status(Reason::kInvalidArgument, "topic " + Quoted(topic.name) + " " + problem +
-                                                " choose another topic with: flotilla queue alter " + queue.name() +
-                                                " --dead-letter-topic TOPIC");
-  };
-  if (metadata::IsCompacted(topic)) return unusable("is compacted, so it would lose dead letters;");
-  if (queue.FindSource({.topic = topic.id})) return unusable("is one of the queue's own topics;");
-  if (metadata::ModeStateOf(topic).mode != metadata::TopicMode::kWritable) return unusable("is read-only or a copy;");
+// Empty: the topic can take dead letters. `named`: the queue's settings name it.
+std::string DeadLetterTopicProblem(const metadata::Topic& topic, bool named, const metadata::Image& image) {
+  if (metadata::IsCompacted(topic)) return "is compacted, so it would lose dead letters;";
+  if (metadata::ModeStateOf(topic).mode != metadata::TopicMode::kWritable) return "is read-only or a copy;";
   if (metadata::IsDeadLetterTopic(topic) || security::ModeOf(image) != security::Mode::kOn) return {};
-  if (queue.settings().dead_letter_topic().empty()) {
-    return unusable(
-        "lacks the setting dead_letters_of, so users who may not read the jobs might read it; set that to the queue's topics, or");
-  }
+  if (!named)
+    return "lacks the setting dead_letters_of, so users who may not read the jobs might read it; set that to the queue's topics, or";
   // Naming the topic needs only `write` on it. The setting needs `alter`, and cannot be turned off again.
   if (metadata::AcceptsTransactions(topic)) return {};
-  return unusable("does not accept transactions; run `flotilla topic alter " + topic.name + " --set transactions=true`, or");
+  return "does not accept transactions; run `flotilla topic alter " + topic.name + " --set transactions=true`, or";
+}
+
+Status CheckDeadLetterTopic(const queues::Queue& queue, const metadata::Topic& topic, const metadata::Image& image) {
+  const std::string problem = queue.FindSource({.topic = topic.id})
+                                  ? "is one of the queue's own topics;"
+                                  : DeadLetterTopicProblem(topic, !queue.settings().dead_letter_topic().empty(), image);
+  if (problem.empty()) return {};
+  return Status(Reason::kInvalidArgument, "topic " + Quoted(topic.name) + " " + problem +
+                                              " choose another topic with: flotilla queue alter " + queue.name() +
+                                              " --dead-letter-topic TOPIC");
 }
 
 }  // namespace
+
+Status CheckNamedDeadLetterTopic(const std::string& name, const metadata::Image& image) {
+  const metadata::Topic* topic = image.FindTopic(metadata::kDefaultNamespace, name);
+  const std::string problem = topic == nullptr ? "" : DeadLetterTopicProblem(*topic, /*named=*/true, image);
+  if (problem.empty()) return {};
+  return Status(Reason::kInvalidArgument, "topic " + Quoted(name) + " " + problem + " choose another dead-letter topic")
+      .With("field", "dead_letter_topic");
+}
 
 Result<DeadLetterTopicPlan> PlanDeadLetterTopic(const queues::Queue& queue, const DeadLetterNeeds& needs, const metadata::Image& image) {
   const metadata::Topic* topic = image.FindTopic(metadata::kDefaultNamespace, queue.dead_letter_topic());

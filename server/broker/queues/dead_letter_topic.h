@@ -24,6 +24,9 @@ struct DeadLetterNeeds {
   size_t record_bytes = 0;       // of the largest original record
 };
 
+// INVALID_ARGUMENT: the topic exists, and cannot take dead letters. An empty name is valid.
+Status CheckNamedDeadLetterTopic(const std::string& name, const metadata::Image& image);
+
 // After a request has succeeded, the caller plans again. An error says why the topic must not be used, and what to do.
 using DeadLetterTopicPlan = std::variant<DeadLetterTarget, v1::CreateTopicRequest, v1::UpdateConfigRequest>;
 Result<DeadLetterTopicPlan> PlanDeadLetterTopic(const queues::Queue& queue, const DeadLetterNeeds& needs, const metadata::Image& image);

@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-#include "server/broker/groups/group_rules.h"
+#include "server/broker/coordinators/request_rules.h"
 #include "server/broker/queues/dead_letter_batches.h"
 #include "server/broker/transactions/commit_handler.h"
 #include "server/broker/transactions/participants.h"

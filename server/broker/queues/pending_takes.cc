@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <chrono>
 
-#include "server/broker/groups/group_rules.h"
+#include "server/broker/coordinators/request_rules.h"
 #include "server/broker/limits.h"
 #include "server/broker/queues/dead_letter_writer.h"
 #include "server/broker/queues/queue_notices.h"
@@ -31,15 +31,14 @@ void AddTakeNotice(v1::QueueNoticeKind kind, std::string message, v1::TakeRespon
 struct UnsentTakeResponse {
   const QueueContext* context = nullptr;
   Coordinator* coordinator = nullptr;
-  uint64_t call = 0;
+  PendingCall call;
   std::string queue;
   std::string bytes;
   std::vector<queues::Delivery> deliveries;
 
   void operator()(const Status& written) {
-    CallBoard& board = context->member.board;
-    if (!written.ok()) return board.Fail(call, written);
-    if (board.CallerOf(call) != nullptr) return board.AnswerBytes(call, std::move(bytes));
+    if (!written.ok()) return call.Fail(written);
+    if (!call.cancelled()) return call.RespondBytes(std::move(bytes));
     queues::Queue* leased_from = coordinator->ready() ? coordinator->queues().Find(queue) : nullptr;
     if (leased_from == nullptr || deliveries.empty()) return;
     v1::Outcome release;
@@ -59,7 +58,7 @@ PendingTakes::PendingTakes(const Surroundings& around, Coordinator& coordinator,
       name_(std::move(name)),
       reader_(around.context.member, around.loader, [this] { Serve(); }) {}
 
-void PendingTakes::Add(uint64_t call, const v1::TakeRequest& request, SettledOutcomes settled) {
+void PendingTakes::Add(PendingCall call, const v1::TakeRequest& request, SettledOutcomes settled) {
   const queues::Queue& queue = *FindQueue();
   const auto [line, is_new] = lines_.try_emplace(std::vector<std::string>(request.topics().begin(), request.topics().end()));
   if (is_new) line->second.topics = MatchQueueTopics(member_.image(), line->first, queue.dead_letter_topic());
@@ -85,8 +84,8 @@ void PendingTakes::Add(uint64_t call, const v1::TakeRequest& request, SettledOut
   Serve();
 }
 
-std::vector<uint64_t> PendingTakes::calls() const {
-  std::vector<uint64_t> all;
+std::vector<PendingCall> PendingTakes::calls() const {
+  std::vector<PendingCall> all;
   all.reserve(takes_.size());
   for (const auto& [call, take] : takes_) all.push_back(call);
   return all;
@@ -114,17 +113,17 @@ void PendingTakes::FollowMetadata(queues::Queue& queue) {
 }
 
 void PendingTakes::Reauthorize() {
-  for (const uint64_t call : calls()) {
-    const Caller* caller = member_.board.CallerOf(call);
+  for (const PendingCall call : calls()) {
+    const Caller* caller = call.caller();
     if (caller == nullptr || !member_.authorizer.Enforces(caller->principal)) continue;
     const std::vector<std::string>& texts = takes_.at(call).line->first;
     v1::TakeRequest request;
     request.set_queue(name_);
     request.mutable_topics()->Assign(texts.begin(), texts.end());
-    const Status allowed = member_.authorizer.CheckCall(caller->principal, "/flotilla.v1.QueueService/Take", request.SerializeAsString());
+    const Status allowed = member_.authorizer.CheckCall(caller->principal, "/flotilla.v1.QueueService/Take", request);
     if (allowed.ok()) continue;
     Remove(call);
-    member_.executor.Post([&board = member_.board, call, allowed] { board.Fail(call, allowed); });
+    member_.executor.Post([call, allowed] { call.Fail(allowed); });
   }
 }
 
@@ -183,8 +182,8 @@ void PendingTakes::LeaseJobs(queues::Queue& queue, queues::Now now) {
 }
 
 bool PendingTakes::ServeFirst(queues::Queue& queue, Line& line, queues::Now now) {
-  const uint64_t call = *line.calls.begin();
-  if (member_.board.CallerOf(call) == nullptr) {
+  const PendingCall call = *line.calls.begin();
+  if (call.cancelled()) {
     Remove(call);
     return true;
   }
@@ -234,8 +233,8 @@ void PendingTakes::ReportLostJobs(queues::Queue& queue, Take& take) {
 }
 
 // The node fetches as itself, so the audit log would not show who has read the records.
-void PendingTakes::RecordUsage(uint64_t call, const TakenJobs& jobs) {
-  const Caller& caller = *member_.board.CallerOf(call);
+void PendingTakes::RecordUsage(PendingCall call, const TakenJobs& jobs) {
+  const Caller& caller = *call.caller();
   for (const auto& [topic, bytes] : jobs.BytesByTopic()) {
     if (const std::shared_ptr<Usage> usage = member_.authorizer.Use(caller, topic)) usage->read_bytes += bytes;
   }
@@ -255,7 +254,7 @@ void PendingTakes::Tick() {
 
 // --- Responding
 
-void PendingTakes::StopWaiting(uint64_t call, Take& take) {
+void PendingTakes::StopWaiting(PendingCall call, Take& take) {
   timeouts_.erase({take.wait_until, call});
   take.wait_until = std::min(take.wait_until, member_.time.now());
   take.respond_by = std::min(take.respond_by, member_.time.In(limits::kFetchGatherMax));
@@ -266,7 +265,7 @@ void PendingTakes::StopWaiting(uint64_t call, Take& take) {
 void PendingTakes::EndTimedOut(queues::Queue& queue) {
   const raft::Tick now = member_.time.now();
   for (auto next = timeouts_.begin(); next != timeouts_.end() && next->first <= now;) {
-    const uint64_t call = (next++)->second;
+    const PendingCall call = (next++)->second;
     const Take& take = takes_.at(call);
     const QueueReader::Topics& topics = take.line->second.topics.ids;
     const bool filling = now < take.fill_until && reader_.IsProbing(topics);
@@ -275,13 +274,13 @@ void PendingTakes::EndTimedOut(queues::Queue& queue) {
 }
 
 void PendingTakes::EndAll() {
-  for (const uint64_t call : calls()) Respond(call, nullptr);
+  for (const PendingCall call : calls()) Respond(call, nullptr);
   lines_.clear();
   reader_.Reset();
   followed_version_ = {};
 }
 
-PendingTakes::Take PendingTakes::Remove(uint64_t call) {
+PendingTakes::Take PendingTakes::Remove(PendingCall call) {
   Take take = std::move(takes_.extract(call).mapped());
   take.line->second.calls.erase(call);
   timeouts_.erase({take.wait_until, call});
@@ -289,9 +288,9 @@ PendingTakes::Take PendingTakes::Remove(uint64_t call) {
   return take;
 }
 
-void PendingTakes::Respond(uint64_t call, queues::Queue* queue, std::string jobs, std::vector<queues::Delivery> deliveries) {
+void PendingTakes::Respond(PendingCall call, queues::Queue* queue, std::string jobs, std::vector<queues::Delivery> deliveries) {
   Take take = Remove(call);
-  if (queue != nullptr && member_.board.CallerOf(call) != nullptr) {
+  if (queue != nullptr && !call.cancelled()) {
     ReportLostJobs(*queue, take);
     AddQueueConditions(*queue, around_.dead_letters, take.response.mutable_notices());
   }

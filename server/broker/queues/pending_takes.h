@@ -42,7 +42,7 @@ class PendingTakes final : public std::enable_shared_from_this<PendingTakes> {
   PendingTakes(const Surroundings& around, Coordinator& coordinator, std::string name);
 
   // The request is valid, the queue subscribes to its topics, and the call has not ended.
-  void Add(uint64_t call, const v1::TakeRequest& request, SettledOutcomes settled);
+  void Add(PendingCall call, const v1::TakeRequest& request, SettledOutcomes settled);
   // Leases jobs to the pending Takes, reads on, and starts the write.
   void Serve();
   // As Serve, in a later task.
@@ -52,7 +52,7 @@ class PendingTakes final : public std::enable_shared_from_this<PendingTakes> {
   void Tick();
 
   size_t size() const { return takes_.size(); }
-  std::vector<uint64_t> calls() const;
+  std::vector<PendingCall> calls() const;
   // It has had no Take for some seconds.
   bool idle() const;
 
@@ -60,8 +60,8 @@ class PendingTakes final : public std::enable_shared_from_this<PendingTakes> {
   // The Takes with the same `topics`. If the first of them gets no job, the others get none either.
   struct Line {
     MatchedTopics topics;
-    std::set<uint64_t> calls = {};  // their ids ascend in the order of arrival
-    size_t read_ahead = 0;          // records
+    std::set<PendingCall> calls = {};  // in the order of arrival
+    size_t read_ahead = 0;             // records
   };
   using Lines = std::map<std::vector<std::string>, Line>;
   struct Take {
@@ -92,13 +92,13 @@ class PendingTakes final : public std::enable_shared_from_this<PendingTakes> {
   void ReadAhead(const queues::Queue& queue, const Line& line);
   void ReadOnAfterWrite();
   void ReportLostJobs(queues::Queue& queue, Take& take);
-  void RecordUsage(uint64_t call, const TakenJobs& jobs);
+  void RecordUsage(PendingCall call, const TakenJobs& jobs);
 
-  void StopWaiting(uint64_t call, Take& take);
+  void StopWaiting(PendingCall call, Take& take);
   void EndTimedOut(queues::Queue& queue);
-  Take Remove(uint64_t call);
+  Take Remove(PendingCall call);
   // `queue` may be null.
-  void Respond(uint64_t call, queues::Queue* queue, std::string jobs = {}, std::vector<queues::Delivery> deliveries = {});
+  void Respond(PendingCall call, queues::Queue* queue, std::string jobs = {}, std::vector<queues::Delivery> deliveries = {});
 
   const Surroundings around_;
   const MemberContext& member_;
@@ -108,8 +108,8 @@ class PendingTakes final : public std::enable_shared_from_this<PendingTakes> {
   LogIndex followed_version_;  // of the metadata
   QueueReader reader_;
   Lines lines_;
-  std::map<uint64_t, Take> takes_;                      // by call
-  std::set<std::pair<raft::Tick, uint64_t>> timeouts_;  // each call by its `wait_until`
+  std::map<PendingCall, Take> takes_;
+  std::set<std::pair<raft::Tick, PendingCall>> timeouts_;  // each call by its `wait_until`
   bool serve_posted_ = false;
   bool awaits_write_ = false;  // to read on
   bool serve_next_tick_ = false;

@@ -8,7 +8,8 @@
 #include <string_view>
 #include <utility>
 
-#include "server/broker/groups/group_rules.h"
+#include "server/broker/coordinators/request_rules.h"
+#include "server/broker/queues/dead_letter_topic.h"
 #include "server/broker/queues/dead_letter_writer.h"
 #include "server/broker/queues/queue_counts.h"
 #include "server/broker/transactions/participants.h"
@@ -166,36 +167,18 @@ Status AuthorizeKeptTopics(const v1::QueueState& state, const queues::Queue& exi
 QueueAdmin::QueueAdmin(const QueueContext& context, CoordinatorRouter& router, DeadLetterWriter& dead_letters)
     : context_(context), router_(router), dead_letters_(dead_letters), watch_(context, dead_letters) {
   const auto group_of = [this](const ListOwnRequest& request) { return context_.coordinators.GroupFor(request.partition()); };
-  router_.RegisterInternal<ListOwnRequest>("ListOwnQueues", {.group = group_of, .serve = std::bind_front(&QueueAdmin::ListOwn, this)});
+  router_.RegisterInternal("ListOwnQueues",
+                           RouteTo<ListOwnCall>(context_.coordinators, std::bind_front(&QueueAdmin::ScanPage, this), {.group = group_of}));
 }
 
 // --- Shared steps
 
-queues::Queue* QueueAdmin::FindOrRefuse(uint64_t call, Coordinator& coordinator, const std::string& name) {
+queues::Queue* QueueAdmin::FindOrRefuse(PendingCall call, Coordinator& coordinator, const std::string& name) {
   queues::Queue* queue = coordinator.queues().Find(name);
   if (queue != nullptr) return queue;
   const Status valid = queues::CheckQueueName(name);
   Refuse(call, coordinator, valid.ok() ? queues::QueueNotFound(name) : valid);
   return nullptr;
-}
-
-void QueueAdmin::Respond(uint64_t call, Coordinator& coordinator, const google::protobuf::MessageLite& response) {
-  // An append that starts after this call also proves the leadership.
-  const auto when_safe = coordinator.queues().has_changes() ? &Coordinator::WhenWritten : &Coordinator::WhenConfirmed;
-  (coordinator.*when_safe)([this, call, bytes = response.SerializeAsString()](const Status& safe) {
-    safe.ok() ? member_.board.AnswerBytes(call, bytes) : member_.board.Fail(call, safe);
-  });
-}
-
-void QueueAdmin::Refuse(uint64_t call, Coordinator& coordinator, const Status& error) {
-  coordinator.WhenConfirmed([this, call, error](const Status& confirmed) { member_.board.Fail(call, confirmed.ok() ? error : confirmed); });
-}
-
-void QueueAdmin::WhenReady(uint64_t call, Coordinator& coordinator, std::function<void()> then) {
-  coordinator.WhenReady([this, call, serve = std::move(then)](const Status& status) {
-    if (!status.ok()) return member_.board.Fail(call, status);
-    if (member_.board.CallerOf(call) != nullptr) serve();
-  });
 }
 
 const metadata::Topic* QueueAdmin::VisibleTopic(const std::string& principal, const Uuid& id) const {
@@ -224,18 +207,20 @@ Status QueueAdmin::CheckInactive(Coordinator& coordinator, const queues::Queue& 
 
 // --- Changes
 
-void QueueAdmin::Alter(uint64_t call, const v1::AlterQueueRequest& request, Coordinator& coordinator) {
-  if (const Status valid = queues::CheckSettings(request.settings()); !valid.ok()) return member_.board.Fail(call, valid);
-  if (const Status valid = CheckRemovedTopics(request); !valid.ok()) return member_.board.Fail(call, valid);
+void QueueAdmin::Alter(const AlterQueueCall& call, Coordinator& coordinator) {
+  const v1::AlterQueueRequest& request = call.request();
+  if (const Status valid = queues::CheckSettings(request.settings()); !valid.ok()) return call.Fail(valid);
+  if (const Status valid = CheckRemovedTopics(request); !valid.ok()) return call.Fail(valid);
   queues::Queue* queue = FindOrRefuse(call, coordinator, request.queue());
   if (queue == nullptr) return;
   context_.delivery.FollowTopics(coordinator, *queue);
-  const std::string principal = member_.board.PrincipalOf(call);
+  const std::string principal = call.principal();
   const std::set<std::string> removed(request.remove_topics().begin(), request.remove_topics().end());
   const Result<std::set<Uuid>> topics = TopicsToRemove(*queue, removed, principal, member_.image());
   if (!topics.ok()) return Refuse(call, coordinator, topics.status());
   if (!request.settings().dead_letter_topic().empty()) {
-    const Status allowed = CheckNewDeadLetterTopic(*queue, request, *topics, principal, member_);
+    Status allowed = CheckNewDeadLetterTopic(*queue, request, *topics, principal, member_);
+    if (allowed.ok()) allowed = CheckNamedDeadLetterTopic(request.settings().dead_letter_topic(), member_.image());
     if (!allowed.ok()) return Refuse(call, coordinator, allowed);
   }
 
@@ -256,21 +241,22 @@ void QueueAdmin::Alter(uint64_t call, const v1::AlterQueueRequest& request, Coor
   context_.delivery.Wake(coordinator.group(), request.queue());
 }
 
-void QueueAdmin::Redrive(uint64_t call, const v1::RedriveQueueRequest& request, Coordinator& coordinator) {
-  queues::Queue* queue = FindOrRefuse(call, coordinator, request.queue());
+void QueueAdmin::Redrive(const RedriveQueueCall& call, Coordinator& coordinator) {
+  queues::Queue* queue = FindOrRefuse(call, coordinator, call.request().queue());
   if (queue == nullptr) return;
   context_.delivery.FollowTopics(coordinator, *queue);
   std::vector<LagScan::Position> positions;
   AddScanPositions(*queue, member_.image(), &positions);
-  Scan(call, coordinator, std::move(positions), std::bind_front(&QueueAdmin::RedriveScanned, this, call, request, std::ref(coordinator)));
+  Scan(call, coordinator, std::move(positions), std::bind_front(&QueueAdmin::RedriveScanned, this, call, std::ref(coordinator)));
 }
 
 // The scan has found the letters that retention has deleted.
-void QueueAdmin::RedriveScanned(uint64_t call, const v1::RedriveQueueRequest& request, Coordinator& coordinator, const LagScan& scan) {
+void QueueAdmin::RedriveScanned(const RedriveQueueCall& call, Coordinator& coordinator, const LagScan& scan) {
+  const v1::RedriveQueueRequest& request = call.request();
   queues::Queue* queue = FindOrRefuse(call, coordinator, request.queue());
   if (queue == nullptr) return;
   watch_.Refresh(scan, coordinator, *queue);
-  const std::string principal = member_.board.PrincipalOf(call);
+  const std::string principal = call.principal();
   std::map<Uuid, uint64_t> readable;  // by topic; an upper bound
   const metadata::Topic* deleted = nullptr;
   for (const auto& [id, source] : queue->sources()) {
@@ -296,7 +282,8 @@ void QueueAdmin::RedriveScanned(uint64_t call, const v1::RedriveQueueRequest& re
   context_.delivery.Wake(coordinator.group(), request.queue());
 }
 
-void QueueAdmin::Delete(uint64_t call, const v1::DeleteQueueRequest& request, Coordinator& coordinator) {
+void QueueAdmin::Delete(const DeleteQueueCall& call, Coordinator& coordinator) {
+  const v1::DeleteQueueRequest& request = call.request();
   const queues::Queue* queue = FindOrRefuse(call, coordinator, request.queue());
   if (queue == nullptr) return;
   const Status inactive = request.force() ? Status() : CheckInactive(coordinator, *queue);
@@ -308,11 +295,11 @@ void QueueAdmin::Delete(uint64_t call, const v1::DeleteQueueRequest& request, Co
 
 // --- Export and import
 
-void QueueAdmin::Export(uint64_t call, const v1::ExportQueueRequest& request, Coordinator& coordinator) {
-  queues::Queue* queue = FindOrRefuse(call, coordinator, request.queue());
+void QueueAdmin::Export(const ExportQueueCall& call, Coordinator& coordinator) {
+  queues::Queue* queue = FindOrRefuse(call, coordinator, call.request().queue());
   if (queue == nullptr) return;
   context_.delivery.FollowTopics(coordinator, *queue);
-  const std::string principal = member_.board.PrincipalOf(call);
+  const std::string principal = call.principal();
   v1::ExportQueueResponse response;
   v1::QueueState& state = *response.mutable_state();
   state = queues::Export(*queue, [&](const Uuid& id) {
@@ -327,31 +314,31 @@ void QueueAdmin::Export(uint64_t call, const v1::ExportQueueRequest& request, Co
 }
 
 // The state's topics may have been created, or created again, through another node a moment ago.
-void QueueAdmin::Import(uint64_t call, const v1::ImportQueueRequest& request, Coordinator& coordinator) {
-  if (const Status valid = queues::CheckQueueName(request.state().queue()); !valid.ok()) return member_.board.Fail(call, valid);
-  const auto kept = std::make_shared<const v1::ImportQueueRequest>(request);
-  member_.board.SyncMetadata([this, call, kept, &coordinator](const Status& synced) {
-    if (!synced.ok()) return member_.board.Fail(call, synced);
-    WhenReady(call, coordinator, std::bind_front(&QueueAdmin::ImportSynced, this, call, kept, std::ref(coordinator)));
+void QueueAdmin::Import(const ImportQueueCall& call, Coordinator& coordinator) {
+  if (const Status valid = queues::CheckQueueName(call.request().state().queue()); !valid.ok()) return call.Fail(valid);
+  member_.board.SyncMetadata([this, call, group = coordinator.group()](const Status& synced) {
+    if (!synced.ok()) return call.Fail(synced);
+    context_.coordinators.WhenReady(call, group, std::bind_front(&QueueAdmin::ImportSynced, this, call));
   });
 }
 
-void QueueAdmin::ImportSynced(uint64_t call, const std::shared_ptr<const v1::ImportQueueRequest>& request, Coordinator& coordinator) {
-  const v1::QueueState& state = request->state();
+void QueueAdmin::ImportSynced(const ImportQueueCall& call, Coordinator& coordinator) {
+  const v1::ImportQueueRequest& request = call.request();
+  const v1::QueueState& state = request.state();
   const queues::Queue* existing = coordinator.queues().Find(state.queue());
-  if (existing != nullptr && !request->replace()) {
+  if (existing != nullptr && !request.replace()) {
     const std::string message = "queue " + Quoted(state.queue()) + " exists; set replace to replace its state";
     return Refuse(call, coordinator, flotilla::Refuse(Refusal::kQueueExists, message).With("queue", state.queue()));
   }
   Status status = CheckImportedState(state, existing, coordinator.queues(), member_.image());
-  if (status.ok() && existing != nullptr) status = AuthorizeKeptTopics(state, *existing, member_.board.PrincipalOf(call), member_);
-  if (status.ok() && existing != nullptr && !request->force()) status = CheckInactive(coordinator, *existing);
+  if (status.ok() && existing != nullptr) status = AuthorizeKeptTopics(state, *existing, call.principal(), member_);
+  if (status.ok() && existing != nullptr && !request.force()) status = CheckInactive(coordinator, *existing);
   if (!status.ok()) return Refuse(call, coordinator, status);
 
   const queues::PartitionResolver resolve = std::bind_front(ResolveImported, std::cref(member_.image()));
   const auto imported = std::make_shared<bool>(false);
-  const auto respond = [this, call, imported](const Status& written) {
-    if (*imported) written.ok() ? member_.board.Answer(call, v1::ImportQueueResponse()) : member_.board.Fail(call, written);
+  const auto respond = [imported, responder = call.Responder(v1::ImportQueueResponse())](const Status& written) {
+    if (*imported) responder(written);
   };
   coordinator.WriteAtomically([&] { status = queues::Import(state, resolve, coordinator.queues()); }, respond);
   if (!status.ok()) return Refuse(call, coordinator, status);

@@ -5,12 +5,12 @@
 #include <string>
 #include <utility>
 
-#include "server/broker/groups/group_rules.h"
+#include "server/broker/coordinators/coordinator_router.h"
+#include "server/broker/coordinators/request_rules.h"
 #include "server/broker/queues/dead_letter_writer.h"
 #include "server/broker/queues/queue_admin.h"
 #include "server/broker/queues/worker_calls.h"
 #include "server/broker/queues/worker_checks.h"
-#include "server/broker/routing/coordinator_router.h"
 #include "server/coordinator/queues/settings.h"
 #include "server/feature_levels.h"
 
@@ -43,19 +43,19 @@ class QueueCalls::Parts {
   const QueueAdmin& admin() const { return admin_; }
 
  private:
-  template <typename Handlers, typename Request>
-  using Handler = void (Handlers::*)(uint64_t call, const Request& request, Coordinator& coordinator);
-
   // Completes `route`, so that `handler` runs on the loaded coordinator of the request's queue.
-  template <typename Request, typename Handlers>
-  CoordinatorRouter::Route<Request> RouteTo(Handlers& handlers, Handler<Handlers, Request> handler,
-                                            CoordinatorRouter::Route<Request> route = {});
-  template <typename Request, typename Handlers>
-  void Serve(Handlers* handlers, Handler<Handlers, Request> handler, uint64_t call, const Request& request);
+  template <typename Handlers, typename Handle>
+  CoordinatorRouter::Route<Handle> RouteToQueue(Handlers& handlers, void (Handlers::*handler)(const Handle&, Coordinator&),
+                                                CoordinatorRouter::Route<Handle> route = {}) {
+    using Request = Handle::Request;
+    route.group = [this](const Request& request) { return context_.coordinators.GroupFor(RoutedQueueOf(request)); };
+    if (!route.check) route.check = [](const Request& request) { return queues::CheckQueueName(RoutedQueueOf(request)); };
+    return RouteTo<Handle>(context_.coordinators, std::bind_front(handler, &handlers), std::move(route));
+  }
 
   // These two run on the node that the client called.
-  void SendTake(uint64_t call, const v1::TakeRequest& request);
-  void OnTaken(uint64_t call, const std::string& queue, const std::string& principal, Result<std::string> response);
+  void SendTake(const TakeCall& call);
+  void OnTaken(const TakeCall& call, const std::string& principal, Result<std::string> response);
 
   const MemberContext member_;
   const QueueContext context_;
@@ -65,27 +65,6 @@ class QueueCalls::Parts {
   QueueAdmin admin_;
 };
 
-template <typename Request, typename Handlers>
-CoordinatorRouter::Route<Request> QueueCalls::Parts::RouteTo(Handlers& handlers, Handler<Handlers, Request> handler,
-                                                             CoordinatorRouter::Route<Request> route) {
-  route.group = [this](const Request& request) { return context_.coordinators.GroupFor(RoutedQueueOf(request)); };
-  route.serve = std::bind_front(&Parts::Serve<Request, Handlers>, this, &handlers, handler);
-  if (!route.check) route.check = [](const Request& request) { return queues::CheckQueueName(RoutedQueueOf(request)); };
-  return route;
-}
-
-template <typename Request, typename Handlers>
-void QueueCalls::Parts::Serve(Handlers* handlers, Handler<Handlers, Request> handler, uint64_t call, const Request& request) {
-  const Result<GroupId> group = context_.coordinators.GroupFor(RoutedQueueOf(request));
-  if (!group.ok()) return member_.board.Fail(call, group.status());
-  Coordinator& coordinator = context_.coordinators.CoordinatorOf(*group);
-  if (coordinator.current()) return (handlers->*handler)(call, request, coordinator);  // saves a copy of the request
-  coordinator.WhenReady([this, handlers, handler, call, request, &coordinator](const Status& ready) {
-    if (!ready.ok()) return member_.board.Fail(call, ready);
-    if (member_.board.CallerOf(call) != nullptr) (handlers->*handler)(call, request, coordinator);
-  });
-}
-
 QueueCalls::Parts::Parts(const MemberContext& member, const Surroundings& around)
     : member_(member),
       context_{.member = member_, .coordinators = around.coordinators, .workers = around.workers, .delivery = workers_},
@@ -93,48 +72,41 @@ QueueCalls::Parts::Parts(const MemberContext& member, const Surroundings& around
       workers_(context_, dead_letters_),
       dead_letters_(context_, around.commits),
       admin_(context_, router_, dead_letters_) {
-  using Create = v1::CreateQueueRequest;
-  using Import = v1::ImportQueueRequest;
-  router_.RegisterInternal("Take", RouteTo<v1::TakeRequest>(workers_, &WorkerCalls::Take, {.wait = RequestedWaitOf<v1::TakeRequest>}));
-  member_.board.Register<v1::TakeRequest>("/flotilla.v1.QueueService/Take", {.serve = std::bind_front(&Parts::SendTake, this)});
-  router_.Register("Settle", RouteTo<v1::SettleRequest>(workers_, &WorkerCalls::Settle, {.check = CheckSettleRequest}));
-  router_.Register("CreateQueue", RouteTo<Create>(workers_, &WorkerCalls::Create,
-                                                  {.check = CheckCreateQueueRequest,
-                                                   .repeatable = [](const Create& create) { return !create.request_id().empty(); }}));
-  router_.Register("GetQueue", RouteTo<v1::GetQueueRequest>(admin_, &QueueAdmin::Get));
-  member_.board.Register<v1::ListQueuesRequest>("/flotilla.v1.QueueService/ListQueues",
-                                                {.serve = std::bind_front(&QueueAdmin::List, &admin_)});
-  router_.Register("AlterQueue", RouteTo<v1::AlterQueueRequest>(admin_, &QueueAdmin::Alter));
-  router_.Register("RedriveQueue", RouteTo<v1::RedriveQueueRequest>(admin_, &QueueAdmin::Redrive));
-  router_.Register("DeleteQueue", RouteTo<v1::DeleteQueueRequest>(admin_, &QueueAdmin::Delete));
-  router_.Register("ExportQueue", RouteTo<v1::ExportQueueRequest>(admin_, &QueueAdmin::Export));
-  router_.Register("ImportQueue",
-                   RouteTo<Import>(admin_, &QueueAdmin::Import, {.repeatable = [](const Import& request) { return request.replace(); }}));
+  router_.RegisterInternal("Take", RouteToQueue(workers_, &WorkerCalls::Take, {.wait = RequestedWaitOf<v1::TakeRequest>}));
+  router_.RegisterLocal<TakeCall>("Take", std::bind_front(&Parts::SendTake, this));
+  router_.Register("Settle", RouteToQueue(workers_, &WorkerCalls::Settle, {.check = CheckSettleRequest}));
+  router_.Register("CreateQueue", RouteToQueue(workers_, &WorkerCalls::Create, {.check = CheckCreateQueueRequest}));
+  router_.Register("GetQueue", RouteToQueue(admin_, &QueueAdmin::Get));
+  router_.RegisterLocal<QueueAdmin::ListQueuesCall>("ListQueues", std::bind_front(&QueueAdmin::List, &admin_));
+  router_.Register("AlterQueue", RouteToQueue(admin_, &QueueAdmin::Alter));
+  router_.Register("RedriveQueue", RouteToQueue(admin_, &QueueAdmin::Redrive));
+  router_.Register("DeleteQueue", RouteToQueue(admin_, &QueueAdmin::Delete));
+  router_.Register("ExportQueue", RouteToQueue(admin_, &QueueAdmin::Export));
+  router_.Register("ImportQueue", RouteToQueue(admin_, &QueueAdmin::Import));
   around.coordinators.AddDropListener([this](GroupId group, const Status& why) {
     dead_letters_.OnDropped(group);
     workers_.OnDropped(group, why);
   });
 }
 
-void QueueCalls::Parts::SendTake(uint64_t call, const v1::TakeRequest& request) {
-  if (const Status valid = CheckTakeRequest(request); !valid.ok()) return member_.board.Fail(call, valid);
-  router_.Send(call, request, std::bind_front(&Parts::OnTaken, this, call, request.queue(), member_.board.PrincipalOf(call)));
+void QueueCalls::Parts::SendTake(const TakeCall& call) {
+  if (const Status valid = CheckTakeRequest(call.request()); !valid.ok()) return call.Fail(valid);
+  router_.Send(call, call.parsed(), std::bind_front(&Parts::OnTaken, this, call, call.principal()));
 }
 
 // The coordinator does not learn that a client has cancelled its call, so this node gives the jobs back.
-void QueueCalls::Parts::OnTaken(uint64_t call, const std::string& queue, const std::string& principal, Result<std::string> response) {
-  if (!response.ok()) return member_.board.Fail(call, response.status());
-  if (member_.board.CallerOf(call) != nullptr) return member_.board.AnswerBytes(call, *std::move(response));
+void QueueCalls::Parts::OnTaken(const TakeCall& call, const std::string& principal, Result<std::string> response) {
+  if (!call.cancelled()) return call.RespondBytes(std::move(response));
   const Result<v1::TakeResponse> taken = Decoded<v1::TakeResponse>(response);
   if (!taken.ok() || taken->jobs().empty()) return;
   v1::SettleRequest release;
-  release.set_queue(queue);
+  release.set_queue(call.request().queue());
   for (const v1::Job& job : taken->jobs()) {
     v1::Outcome& outcome = *release.add_outcomes();
     outcome.set_receipt(job.receipt());
     outcome.set_kind(v1::OUTCOME_KIND_RELEASE);
   }
-  router_.SendWithin(kCancelledTakeReleaseTimeout, release, [](const Result<std::string>& /*released*/) {}, principal);
+  router_.SendWithin(kCancelledTakeReleaseTimeout, ShareRequest(release), [](const Result<std::string>& /*released*/) {}, principal);
 }
 
 void QueueCalls::Parts::Tick() {

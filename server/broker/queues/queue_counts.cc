@@ -5,7 +5,7 @@
 #include <set>
 #include <utility>
 
-#include "server/broker/groups/group_rules.h"
+#include "server/broker/coordinators/request_rules.h"
 
 namespace flotilla::broker {
 namespace {

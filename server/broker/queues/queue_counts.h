@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "flotilla/v1/queue.pb.h"
-#include "server/broker/groups/lag_scan.h"
+#include "server/broker/coordinators/lag_scan.h"
 #include "server/broker/queues/queue_metrics.h"
 #include "server/coordinator/queues/queue.h"
 

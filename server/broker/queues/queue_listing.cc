@@ -3,7 +3,7 @@
 #include <set>
 #include <utility>
 
-#include "server/broker/groups/group_rules.h"
+#include "server/broker/coordinators/request_rules.h"
 #include "server/broker/messages/paging.h"
 #include "server/broker/queues/queue_admin.h"
 #include "server/broker/queues/queue_counts.h"
@@ -19,30 +19,51 @@ constexpr size_t kListedPositionsMax = 64;
 // A page ends at this size, so that any stub can receive it.
 constexpr size_t kQueuePageBytes = 2 * flotilla::limits::kMiB;
 
+// Each coordinator has returned more than a page if it has that much, by number or by size.
+v1::ListQueuesResponse MergeQueuePages(size_t page_size, const std::vector<v1::ListQueuesResponse>& pages) {
+  std::map<std::string_view, const v1::QueueSummary*> by_name;
+  for (const v1::ListQueuesResponse& page : pages) {
+    for (const v1::QueueSummary& summary : page.queues()) by_name.emplace(summary.queue(), &summary);
+  }
+  v1::ListQueuesResponse response;
+  size_t page_bytes = 0;
+  for (const auto& [name, summary] : by_name) {
+    page_bytes += summary->ByteSizeLong();
+    if (static_cast<size_t>(response.queues_size()) == page_size || page_bytes > kQueuePageBytes) {
+      response.set_next_page_token(TokenAfter(response.queues().rbegin()->queue()));
+      break;
+    }
+    *response.add_queues() = *summary;
+  }
+  return response;
+}
+
 }  // namespace
 
-void QueueAdmin::Scan(uint64_t call, Coordinator& coordinator, std::vector<LagScan::Position> positions,
+void QueueAdmin::Scan(PendingCall call, Coordinator& coordinator, std::vector<LagScan::Position> positions,
                       std::function<void(const LagScan&)> then) {
   const auto scan = std::make_shared<LagScan>(member_);
   scans_.emplace(call, scan);
   scan->Run(std::move(positions), [this, call, &coordinator, use = std::move(then)] {
-    WhenReady(call, coordinator, [complete = std::move(scans_.extract(call).mapped()), use] { use(*complete); });
+    context_.coordinators.WhenReady(call, coordinator.group(),
+                                    [complete = std::move(scans_.extract(call).mapped()), use](Coordinator&) { use(*complete); });
   });
 }
 
 // --- GetQueue
 
-void QueueAdmin::Get(uint64_t call, const v1::GetQueueRequest& request, Coordinator& coordinator) {
-  if (const Status valid = CheckNotNegative("jobs_max", request.jobs_max()); !valid.ok()) return member_.board.Fail(call, valid);
-  queues::Queue* queue = FindOrRefuse(call, coordinator, request.queue());
+void QueueAdmin::Get(const GetQueueCall& call, Coordinator& coordinator) {
+  if (const Status valid = CheckNotNegative("jobs_max", call.request().jobs_max()); !valid.ok()) return call.Fail(valid);
+  queues::Queue* queue = FindOrRefuse(call, coordinator, call.request().queue());
   if (queue == nullptr) return;
   context_.delivery.FollowTopics(coordinator, *queue);
   std::vector<LagScan::Position> positions;
   AddScanPositions(*queue, member_.image(), &positions);
-  Scan(call, coordinator, std::move(positions), std::bind_front(&QueueAdmin::Describe, this, call, request, std::ref(coordinator)));
+  Scan(call, coordinator, std::move(positions), std::bind_front(&QueueAdmin::Describe, this, call, std::ref(coordinator)));
 }
 
-void QueueAdmin::Describe(uint64_t call, const v1::GetQueueRequest& request, Coordinator& coordinator, const LagScan& scan) {
+void QueueAdmin::Describe(const GetQueueCall& call, Coordinator& coordinator, const LagScan& scan) {
+  const v1::GetQueueRequest& request = call.request();
   const std::string& name = request.queue();
   queues::Queue* queue = FindOrRefuse(call, coordinator, name);
   if (queue == nullptr) return;
@@ -50,11 +71,12 @@ void QueueAdmin::Describe(uint64_t call, const v1::GetQueueRequest& request, Coo
   v1::GetQueueResponse response;
   response.set_queue(name);
   *response.mutable_settings() = EffectiveSettingsOf(*queue);
-  const std::string principal = member_.board.PrincipalOf(call);
+  const std::string principal = call.principal();
   std::map<std::string, JobCounts> topics;
   JobCounts sum;
   for (const auto& [id, jobs] : CountJobs(*queue, scan, member_.image(), coordinator.queue_time().wall_ms)) {
     const metadata::Topic* topic = VisibleTopic(principal, id);
+    if (topic == nullptr && TopicInUse(member_.image(), id) != nullptr) response.set_hidden_topic_count(response.hidden_topic_count() + 1);
     if (topic == nullptr) continue;
     topics.emplace(topic->name, jobs.counts);
     AddJobCounts(jobs.counts, &sum);
@@ -76,66 +98,33 @@ void QueueAdmin::Describe(uint64_t call, const v1::GetQueueRequest& request, Coo
 
 // --- ListQueues, on the node that the client called
 
-void QueueAdmin::List(uint64_t call, const v1::ListQueuesRequest& request) {
+void QueueAdmin::List(const ListQueuesCall& call) {
   // system/coordinators may have been created through another node a moment ago.
-  if (context_.coordinators.topic() != nullptr) return ListAll(call, request, {});
-  member_.board.SyncMetadata(std::bind_front(&QueueAdmin::ListAll, this, call, request));
+  if (context_.coordinators.topic() != nullptr) return ListAll(call, {});
+  member_.board.SyncMetadata(std::bind_front(&QueueAdmin::ListAll, this, call));
 }
 
-void QueueAdmin::ListAll(uint64_t call, const v1::ListQueuesRequest& request, const Status& synced) {
+void QueueAdmin::ListAll(const ListQueuesCall& call, const Status& synced) {
+  const v1::ListQueuesRequest& request = call.request();
   const Result<Page> page = PageOf(std::min<int32_t>(request.page_size(), limits::kPageSizeMax), request.page_token());
-  if (!page.ok()) return member_.board.Fail(call, page.status());
-  if (!synced.ok()) return member_.board.Fail(call, synced);
+  if (!page.ok()) return call.Fail(page.status());
+  if (!synced.ok()) return call.Fail(synced);
   // A list does not create system/coordinators. Below the feature level the router refuses it.
   if (context_.coordinators.topic() == nullptr && member_.image().feature_level() >= feature::kQueues.level) {
-    return member_.board.Answer(call, v1::ListQueuesResponse());
+    return call.Respond(v1::ListQueuesResponse());
   }
   ListOwnRequest own;
   own.set_name_prefix(request.name_prefix());
   own.set_after(page->after);
   own.set_count(static_cast<uint32_t>(page->size) + 1);
-  listings_.emplace(call, Listing{.page_size = page->size, .missing = metadata::kCoordinatorPartitions});
-  for (uint32_t partition = 0; partition < metadata::kCoordinatorPartitions; ++partition) {
-    own.set_partition(partition);
-    router_.Send(call, own, std::bind_front(&QueueAdmin::OnListed, this, call));
-  }
-}
-
-// Each coordinator has returned more than a page if it has that much, by number or by size.
-void QueueAdmin::OnListed(uint64_t call, const Result<std::string>& bytes) {
-  Listing& listing = listings_.at(call);
-  if (const Result<v1::ListQueuesResponse> part = Decoded<v1::ListQueuesResponse>(bytes); part.ok()) {
-    for (const v1::QueueSummary& summary : part->queues()) listing.queues.emplace(summary.queue(), summary);
-  } else {
-    listing.failure = part.status();
-  }
-  if (--listing.missing != 0) return;
-  const Listing complete = std::move(listings_.extract(call).mapped());
-  if (!complete.failure.ok()) return member_.board.Fail(call, complete.failure);
-  v1::ListQueuesResponse response;
-  size_t page_bytes = 0;
-  for (const auto& [name, summary] : complete.queues) {
-    page_bytes += summary.ByteSizeLong();
-    if (static_cast<size_t>(response.queues_size()) == complete.page_size || page_bytes > kQueuePageBytes) {
-      response.set_next_page_token(TokenAfter(response.queues().rbegin()->queue()));
-      break;
-    }
-    *response.add_queues() = summary;
-  }
-  member_.board.Answer(call, response);
+  router_.ListAll(call, own, metadata::kCoordinatorPartitions, std::bind_front(MergeQueuePages, page->size));
 }
 
 // --- ListQueues, on each coordinator
 
-void QueueAdmin::ListOwn(uint64_t call, const ListOwnRequest& request) {
-  const Result<GroupId> group = context_.coordinators.GroupFor(request.partition());
-  if (!group.ok()) return member_.board.Fail(call, group.status());
-  Coordinator& coordinator = context_.coordinators.CoordinatorOf(*group);
-  WhenReady(call, coordinator, std::bind_front(&QueueAdmin::ScanPage, this, call, request, std::ref(coordinator)));
-}
-
-std::vector<queues::Queue*> QueueAdmin::PageOfQueues(uint64_t call, const ListOwnRequest& request, Coordinator& coordinator) const {
-  const std::string principal = member_.board.PrincipalOf(call);
+std::vector<queues::Queue*> QueueAdmin::PageOfQueues(const ListOwnCall& call, Coordinator& coordinator) const {
+  const ListOwnRequest& request = call.request();
+  const std::string principal = call.principal();
   const queues::QueueTable::Queues& all = coordinator.queues().all();
   std::vector<queues::Queue*> page;
   for (auto at = all.lower_bound(std::max(request.name_prefix(), request.after())); at != all.end(); ++at) {
@@ -146,21 +135,21 @@ std::vector<queues::Queue*> QueueAdmin::PageOfQueues(uint64_t call, const ListOw
   return page;
 }
 
-void QueueAdmin::ScanPage(uint64_t call, const ListOwnRequest& request, Coordinator& coordinator) {
+void QueueAdmin::ScanPage(const ListOwnCall& call, Coordinator& coordinator) {
   std::vector<LagScan::Position> positions;
-  for (queues::Queue* queue : PageOfQueues(call, request, coordinator)) {
+  for (queues::Queue* queue : PageOfQueues(call, coordinator)) {
     context_.delivery.FollowTopics(coordinator, *queue);
     AddScanPositions(*queue, member_.image(), &positions);
-    if (positions.size() > kListedPositionsMax) return Summarize(call, request, coordinator, watch_.scan());
+    if (positions.size() > kListedPositionsMax) return Summarize(call, coordinator, watch_.scan());
   }
-  Scan(call, coordinator, std::move(positions), std::bind_front(&QueueAdmin::Summarize, this, call, request, std::ref(coordinator)));
+  Scan(call, coordinator, std::move(positions), std::bind_front(&QueueAdmin::Summarize, this, call, std::ref(coordinator)));
 }
 
-void QueueAdmin::Summarize(uint64_t call, const ListOwnRequest& request, Coordinator& coordinator, const LagScan& scan) {
-  const std::string principal = member_.board.PrincipalOf(call);
+void QueueAdmin::Summarize(const ListOwnCall& call, Coordinator& coordinator, const LagScan& scan) {
+  const std::string principal = call.principal();
   v1::ListQueuesResponse response;
   size_t page_bytes = 0;
-  for (queues::Queue* queue : PageOfQueues(call, request, coordinator)) {
+  for (queues::Queue* queue : PageOfQueues(call, coordinator)) {
     if (page_bytes > kQueuePageBytes) break;
     if (&scan != &watch_.scan()) watch_.Refresh(scan, coordinator, *queue);  // the watch has applied its own
     std::set<std::string> names;

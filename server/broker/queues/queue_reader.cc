@@ -4,7 +4,7 @@
 #include <chrono>
 #include <limits>
 
-#include "server/broker/groups/group_rules.h"
+#include "server/broker/coordinators/request_rules.h"
 #include "server/broker/limits.h"
 #include "server/metadata/config_schema.h"
 

@@ -4,7 +4,7 @@
 
 #include <memory>
 
-#include "server/broker/groups/lag_scan.h"
+#include "server/broker/coordinators/lag_scan.h"
 #include "server/broker/queues/queue_context.h"
 #include "server/broker/queues/queue_metrics.h"
 

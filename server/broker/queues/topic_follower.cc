@@ -8,7 +8,7 @@
 #include <utility>
 #include <variant>
 
-#include "server/broker/groups/subscriptions.h"
+#include "server/broker/coordinators/subscriptions.h"
 #include "server/feature_levels.h"
 
 namespace flotilla::broker {

@@ -4,10 +4,10 @@
 #include <set>
 #include <vector>
 
+#include "server/broker/coordinators/request_rules.h"
+#include "server/broker/coordinators/subscriptions.h"
 #include "server/broker/data/fetch_session.h"
-#include "server/broker/groups/group_access.h"
-#include "server/broker/groups/group_rules.h"
-#include "server/broker/groups/subscriptions.h"
+#include "server/broker/queues/dead_letter_topic.h"
 #include "server/broker/queues/dead_letter_writer.h"
 #include "server/broker/queues/worker_checks.h"
 #include "server/security/permission.h"
@@ -62,11 +62,11 @@ WorkerCalls::WorkerCalls(const QueueContext& context, DeadLetterWriter& dead_let
 
 // --- Outcomes
 
-Result<SettledOutcomes> WorkerCalls::Apply(uint64_t call, const google::protobuf::RepeatedPtrField<v1::Outcome>& outcomes,
+Result<SettledOutcomes> WorkerCalls::Apply(PendingCall call, const google::protobuf::RepeatedPtrField<v1::Outcome>& outcomes,
                                            Coordinator& coordinator, queues::Queue* queue) {
   SettledOutcomes settled;
   if (outcomes.empty()) return settled;
-  const std::string principal = member_.board.PrincipalOf(call);
+  const std::string principal = call.principal();
   const bool authorizes = queue != nullptr && member_.authorizer.Enforces(principal);
   std::vector<queues::Receipt> receipts;
   receipts.reserve(static_cast<size_t>(outcomes.size()));
@@ -97,33 +97,31 @@ void WorkerCalls::OnSettled(Coordinator& coordinator, queues::Queue& queue) {
   if (!queue.dead_jobs().empty()) dead_letters_.Kick(coordinator, queue);
 }
 
-void WorkerCalls::Settle(uint64_t call, const v1::SettleRequest& request, Coordinator& coordinator) {
-  if (const Status valid = CheckSettleRequest(request); !valid.ok()) return member_.board.Fail(call, valid);
+void WorkerCalls::Settle(const SettleCall& call, Coordinator& coordinator) {
+  const v1::SettleRequest& request = call.request();
+  if (const Status valid = CheckSettleRequest(request); !valid.ok()) return call.Fail(valid);
   queues::Queue* queue = coordinator.queues().Find(request.queue());
   Result<SettledOutcomes> settled = Apply(call, request.outcomes(), coordinator, queue);
-  if (!settled.ok()) return member_.board.Fail(call, settled.status());
+  if (!settled.ok()) return call.Fail(settled.status());
   if (queue != nullptr) OnSettled(coordinator, *queue);
   v1::SettleResponse response;
   response.mutable_results()->Swap(&settled->results);
-  Coordinator::Then respond = [&board = member_.board, call, results = std::move(response)](const Status& durable) {
-    durable.ok() ? board.Answer(call, results) : board.Fail(call, durable);
-  };
-  if (settled->needs_confirmation) return coordinator.WhenConfirmed(std::move(respond));
-  coordinator.WhenWritten(std::move(respond));
+  settled->needs_confirmation ? coordinator.WhenConfirmed(call.Responder(response)) : coordinator.WhenWritten(call.Responder(response));
 }
 
 // --- Take
 
-void WorkerCalls::Take(uint64_t call, const v1::TakeRequest& request, Coordinator& coordinator) {
-  if (const Status valid = CheckTakeRequest(request); !valid.ok()) return member_.board.Fail(call, valid);
+void WorkerCalls::Take(const TakeCall& call, Coordinator& coordinator) {
+  const v1::TakeRequest& request = call.request();
+  if (const Status valid = CheckTakeRequest(request); !valid.ok()) return call.Fail(valid);
   queues::Queue* queue = coordinator.queues().Find(request.queue());
   Result<SettledOutcomes> settled = Apply(call, request.outcomes(), coordinator, queue);
-  if (!settled.ok()) return member_.board.Fail(call, settled.status());
+  if (!settled.ok()) return call.Fail(settled.status());
   if (queue != nullptr && IsSubscribed(*queue, request) && CheckTakeFitsQueue(request, queue).ok()) {
     return TakesOf(coordinator, request.queue()).Add(call, request, *std::move(settled));
   }
   if (queue != nullptr) OnSettled(coordinator, *queue);
-  SubscribeAndTake(call, request, *settled, coordinator);
+  SubscribeAndTake(call, *settled, coordinator);
 }
 
 bool WorkerCalls::IsSubscribed(const queues::Queue& queue, const v1::TakeRequest& request) const {
@@ -133,22 +131,23 @@ bool WorkerCalls::IsSubscribed(const queues::Queue& queue, const v1::TakeRequest
   return RequestedWaitOf(request) != Duration::zero() || !MatchSubscription(member_.image(), topics).missing;
 }
 
-void WorkerCalls::SubscribeAndTake(uint64_t call, const v1::TakeRequest& request, const SettledOutcomes& settled,
-                                   Coordinator& coordinator) {
+void WorkerCalls::SubscribeAndTake(const TakeCall& call, const SettledOutcomes& settled, Coordinator& coordinator) {
+  const v1::TakeRequest& request = call.request();
   const queues::Queue* queue = coordinator.queues().Find(request.queue());
-  if (const Status fits = CheckTakeFitsQueue(request, queue); !fits.ok()) return FailWhenConfirmed(call, coordinator, fits);
+  if (const Status fits = CheckTakeFitsQueue(request, queue); !fits.ok()) return coordinator.WhenConfirmed(call.Responder(fits));
   std::vector<std::string> added;
   for (const std::string& text : request.topics()) {
     if (queue == nullptr || !queue->IsSubscribed(text)) added.push_back(text);
   }
-  if (request.existing_only() && !added.empty()) return TakeWithout(added, call, request, settled, coordinator);
-  const Resolving resolving{.call = call, .coordinator = &coordinator, .generation = coordinator.generation()};
+  if (request.existing_only() && !added.empty()) return TakeWithout(added, call, settled, coordinator);
+  const Resolving resolving{.coordinator = &coordinator, .generation = coordinator.generation()};
   follower_.Resolve(std::move(added), DeadLetterTopicFor(request, queue), *StartOf(request.start()),
-                    std::bind_front(&WorkerCalls::OnTakeResolved, this, resolving, request, settled));
+                    std::bind_front(&WorkerCalls::OnTakeResolved, this, call, resolving, settled));
 }
 
-void WorkerCalls::TakeWithout(const std::vector<std::string>& removed, uint64_t call, v1::TakeRequest request, SettledOutcomes settled,
+void WorkerCalls::TakeWithout(const std::vector<std::string>& removed, const TakeCall& call, SettledOutcomes settled,
                               Coordinator& coordinator) {
+  v1::TakeRequest request = call.request();
   const auto is_removed = [&removed](const std::string& text) { return std::ranges::count(removed, text) != 0; };
   TopicTexts& topics = *request.mutable_topics();
   topics.erase(std::remove_if(topics.begin(), topics.end(), is_removed), topics.end());
@@ -156,14 +155,16 @@ void WorkerCalls::TakeWithout(const std::vector<std::string>& removed, uint64_t 
   const std::string message = "queue " + Quoted(request.queue()) +
                               (deleted ? " was deleted" : " no longer reads " + Quoted(removed.front())) +
                               "; a new worker would start over, and run finished jobs again";
-  if (topics.empty()) return FailWhenConfirmed(call, coordinator, Refuse(Refusal::kQueueNotFound, message).With("queue", request.queue()));
+  if (topics.empty())
+    return coordinator.WhenConfirmed(call.Responder(Refuse(Refusal::kQueueNotFound, message).With("queue", request.queue())));
   settled.removed_topics = message;
   TakesOf(coordinator, request.queue()).Add(call, request, std::move(settled));
 }
 
-void WorkerCalls::OnTakeResolved(const Resolving& resolving, const v1::TakeRequest& request, const SettledOutcomes& settled,
+void WorkerCalls::OnTakeResolved(const TakeCall& call, const Resolving& resolving, const SettledOutcomes& settled,
                                  Result<Resolved> resolved) {
-  if (!MayContinue(resolving, resolved.status())) return;
+  const v1::TakeRequest& request = call.request();
+  if (!MayContinue(call, resolving, resolved.status())) return;
   Coordinator& coordinator = *resolving.coordinator;
   queues::Queue* queue = coordinator.queues().Find(request.queue());
   const auto is_covered = [queue, &texts = resolved->texts](const std::string& text) {
@@ -171,31 +172,31 @@ void WorkerCalls::OnTakeResolved(const Resolving& resolving, const v1::TakeReque
   };
   // The queue may have been created, altered or deleted meanwhile.
   if (!CheckTakeFitsQueue(request, queue).ok() || !std::all_of(request.topics().begin(), request.topics().end(), is_covered)) {
-    return SubscribeAndTake(resolving.call, request, settled, coordinator);
+    return SubscribeAndTake(call, settled, coordinator);
   }
   Status subscribed;
   if (queue == nullptr) {
     subscribed = CreateQueue(coordinator, request.queue(), request.settings(), "", *resolved).status();
   } else {
     follower_.Follow(coordinator, *queue);  // the request's start does not apply to the topics of the earlier subscription
-    subscribed = AuthorizeNewTopics(member_, member_.board.PrincipalOf(resolving.call), *queue, resolved->texts);
+    subscribed = AuthorizeNewTopics(member_, call.principal(), *queue, resolved->texts);
     if (subscribed.ok()) subscribed = TopicFollower::Subscribe(*resolved, *queue);
     coordinator.WriteSoon();
   }
-  if (!subscribed.ok()) return FailWhenConfirmed(resolving.call, coordinator, subscribed);
+  if (!subscribed.ok()) return coordinator.WhenConfirmed(call.Responder(subscribed));
   follower_.Follow(coordinator, *coordinator.queues().Find(request.queue()));  // partitions may have been added during the lookups
-  TakesOf(coordinator, request.queue()).Add(resolving.call, request, settled);
+  TakesOf(coordinator, request.queue()).Add(call, request, settled);
 }
 
 // --- Creating
 
-bool WorkerCalls::MayContinue(const Resolving& resolving, const Status& resolved) {
+bool WorkerCalls::MayContinue(PendingCall call, const Resolving& resolving, const Status& resolved) {
   if (resolving.coordinator->generation() != resolving.generation) {
-    member_.board.Fail(resolving.call, Status(Reason::kNoLeader, "the coordinator moved; retry shortly"));
+    call.Fail(Status(Reason::kNoLeader, "the coordinator moved; retry shortly"));
     return false;
   }
-  if (!resolved.ok()) member_.board.Fail(resolving.call, resolved);
-  return resolved.ok() && member_.board.CallerOf(resolving.call) != nullptr;
+  if (!resolved.ok()) call.Fail(resolved);
+  return resolved.ok() && !call.cancelled();
 }
 
 Result<queues::Queue*> WorkerCalls::CreateQueue(Coordinator& coordinator, const std::string& name, const v1::QueueSettings& settings,
@@ -212,44 +213,40 @@ Result<queues::Queue*> WorkerCalls::CreateQueue(Coordinator& coordinator, const 
   return queue;
 }
 
-void WorkerCalls::Create(uint64_t call, const v1::CreateQueueRequest& request, Coordinator& coordinator) {
-  if (const Status valid = CheckCreateQueueRequest(request); !valid.ok()) return member_.board.Fail(call, valid);
+void WorkerCalls::Create(const CreateQueueCall& call, Coordinator& coordinator) {
+  const v1::CreateQueueRequest& request = call.request();
+  if (const Status valid = CheckCreateQueueRequest(request); !valid.ok()) return call.Fail(valid);
   const std::string dead_letter_topic = DeadLetterTopicFor(request, nullptr);
-  if (const Status valid = CheckNotOwnDeadLetters(request.topics(), dead_letter_topic); !valid.ok()) return member_.board.Fail(call, valid);
-  if (coordinator.queues().Find(request.queue()) != nullptr) return RespondToCreate(call, request, coordinator, false);
-  const Resolving resolving{.call = call, .coordinator = &coordinator, .generation = coordinator.generation()};
+  if (const Status valid = CheckNotOwnDeadLetters(request.topics(), dead_letter_topic); !valid.ok()) return call.Fail(valid);
+  if (coordinator.queues().Find(request.queue()) != nullptr) return RespondToCreate(call, coordinator, false);
+  const Status usable = CheckNamedDeadLetterTopic(request.settings().dead_letter_topic(), member_.image());
+  if (!usable.ok()) return call.Fail(usable);
+  const Resolving resolving{.coordinator = &coordinator, .generation = coordinator.generation()};
   follower_.Resolve(std::vector<std::string>(request.topics().begin(), request.topics().end()), dead_letter_topic,
-                    *StartOf(request.start()), std::bind_front(&WorkerCalls::OnCreateResolved, this, resolving, request));
+                    *StartOf(request.start()), std::bind_front(&WorkerCalls::OnCreateResolved, this, call, resolving));
 }
 
-void WorkerCalls::OnCreateResolved(const Resolving& resolving, const v1::CreateQueueRequest& request, Result<Resolved> resolved) {
-  if (!MayContinue(resolving, resolved.status())) return;
+void WorkerCalls::OnCreateResolved(const CreateQueueCall& call, const Resolving& resolving, Result<Resolved> resolved) {
+  const v1::CreateQueueRequest& request = call.request();
+  if (!MayContinue(call, resolving, resolved.status())) return;
   Coordinator& coordinator = *resolving.coordinator;
-  if (coordinator.queues().Find(request.queue()) != nullptr) return RespondToCreate(resolving.call, request, coordinator, false);
+  if (coordinator.queues().Find(request.queue()) != nullptr) return RespondToCreate(call, coordinator, false);
   const Status created = CreateQueue(coordinator, request.queue(), request.settings(), request.request_id(), *resolved).status();
-  if (!created.ok()) return FailWhenConfirmed(resolving.call, coordinator, created);
-  RespondToCreate(resolving.call, request, coordinator, true);
+  if (!created.ok()) return coordinator.WhenConfirmed(call.Responder(created));
+  RespondToCreate(call, coordinator, true);
 }
 
-void WorkerCalls::RespondToCreate(uint64_t call, const v1::CreateQueueRequest& request, Coordinator& coordinator, bool created) {
+void WorkerCalls::RespondToCreate(const CreateQueueCall& call, Coordinator& coordinator, bool created) {
+  const v1::CreateQueueRequest& request = call.request();
   const queues::Queue& queue = *coordinator.queues().Find(request.queue());
   if (!created && (request.request_id().empty() || request.request_id() != queue.request_id())) {
-    return FailWhenConfirmed(
-        call, coordinator, Refuse(Refusal::kQueueExists, "queue " + Quoted(queue.name()) + " exists already").With("queue", queue.name()));
+    return coordinator.WhenConfirmed(
+        call.Responder(Refuse(Refusal::kQueueExists, "queue " + Quoted(queue.name()) + " exists already").With("queue", queue.name())));
   }
   v1::CreateQueueResponse response;
   *response.mutable_settings() = queue.settings();
   response.mutable_settings()->set_dead_letter_topic(queue.dead_letter_topic());
-  Coordinator::Then respond = [&board = member_.board, call, response](const Status& durable) {
-    durable.ok() ? board.Answer(call, response) : board.Fail(call, durable);
-  };
-  if (!created) return coordinator.WhenConfirmed(std::move(respond));
-  coordinator.WhenWritten(std::move(respond));
-}
-
-void WorkerCalls::FailWhenConfirmed(uint64_t call, Coordinator& coordinator, const Status& error) {
-  coordinator.WhenConfirmed(
-      [&board = member_.board, call, error](const Status& current) { board.Fail(call, current.ok() ? error : current); });
+  created ? coordinator.WhenWritten(call.Responder(response)) : coordinator.WhenConfirmed(call.Responder(response));
 }
 
 // --- The queues that have workers
@@ -303,12 +300,12 @@ void WorkerCalls::Tick() {
 }
 
 void WorkerCalls::OnDropped(GroupId group, const Status& why) {
-  std::vector<uint64_t> calls;
+  std::vector<PendingCall> calls;
   for (auto each = takes_.lower_bound({group, ""}); each != takes_.end() && each->first.first == group; each = takes_.erase(each)) {
-    const std::vector<uint64_t> pending = each->second->calls();
+    const std::vector<PendingCall> pending = each->second->calls();
     calls.insert(calls.end(), pending.begin(), pending.end());
   }
-  for (const uint64_t call : calls) member_.board.Fail(call, why);
+  for (const PendingCall call : calls) call.Fail(why);
 }
 
 }  // namespace flotilla::broker

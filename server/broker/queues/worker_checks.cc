@@ -2,8 +2,8 @@
 
 #include <string>
 
+#include "server/broker/coordinators/request_rules.h"
 #include "server/broker/data/fetch_session.h"
-#include "server/broker/groups/group_rules.h"
 #include "server/coordinator/queues/limits.h"
 #include "server/coordinator/queues/settings.h"
 

@@ -8,7 +8,7 @@
 
 namespace flotilla::broker {
 
-Status Authorizer::CheckCall(std::string_view principal, std::string_view method, std::string_view request) const {
+Status Authorizer::CheckCall(std::string_view principal, std::string_view method, const google::protobuf::Message& request) const {
   const metadata::Image& image = *metadata_.image();
   if (!Enforces(principal)) return {};
   const security::Rule* rule = security::FindRule(method);

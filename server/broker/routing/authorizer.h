@@ -14,6 +14,9 @@
 #include "server/metadata/metadata_machine.h"
 #include "server/security/call_context.h"
 
+namespace google::protobuf {
+class Message;
+}  // namespace google::protobuf
 namespace flotilla::security {
 class Gate;
 struct Need;
@@ -38,7 +41,7 @@ class Authorizer {
       : metadata_(metadata), gate_(gate), clock_(clock) {}
 
   // UNAUTHENTICATED, PERMISSION_DENIED; NO_LEADER instead while the image may be too old.
-  Status CheckCall(std::string_view principal, std::string_view method, std::string_view request) const;
+  Status CheckCall(std::string_view principal, std::string_view method, const google::protobuf::Message& request) const;
   Status CheckTopic(std::string_view principal, security::Action action, const Uuid& topic) const;
   // For a resource that the request does not name, such as a lock that its session holds.
   Status Check(std::string_view principal, const security::Need& need) const;

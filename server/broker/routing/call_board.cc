@@ -83,12 +83,11 @@ void CallBoard::SyncMetadata(std::function<void(const Status&)> then) {
 
 // --- Beginning
 
-uint64_t CallBoard::NewCall(uint64_t ticket, const Method* method, const std::string& request, const Caller& caller, CallDone done) {
+uint64_t CallBoard::NewCall(uint64_t ticket, const Method* method, const Caller& caller, CallDone done) {
   const uint64_t id = next_id_++;
   Call& call = calls_[id];
   call.method = method;
   call.ticket = ticket;
-  call.request = request;
   call.caller = caller;
   call.done = std::move(done);
   call.deadline = around_.time.At(caller.deadline);
@@ -101,7 +100,28 @@ void CallBoard::Begin(uint64_t ticket, std::string_view method, const std::strin
   if (found == methods_.end()) {
     return done(Refuse(Refusal::kUnsupported, "this broker has no method " + Quoted(method)));
   }
-  Step(NewCall(ticket, &found->second, request, caller, std::move(done)));
+  ParseAndStep(NewCall(ticket, &found->second, caller, std::move(done)), request);
+}
+
+void CallBoard::Begin(std::string_view method, SharedRequest request, const Caller& caller, bool retried, CallDone done) {
+  const auto found = methods_.find(method);
+  CHECK(found != methods_.end()) << method;
+  CHECK(found->second.prototype->GetDescriptor() == request->message->GetDescriptor()) << method;
+  const uint64_t id = NewCall(0, &found->second, caller, std::move(done));
+  Call& call = calls_.at(id);
+  call.request = std::move(request);
+  call.retried = retried;
+  Step(id);
+}
+
+void CallBoard::ParseAndStep(uint64_t id, std::string bytes) {
+  Call& call = calls_.at(id);
+  std::unique_ptr<google::protobuf::Message> message(call.method->prototype->New());
+  if (!message->ParseFromString(bytes)) {
+    return Finish(id, Status(Reason::kCorruptMessage, "the request of " + call.method->name + " does not decode"));
+  }
+  call.request = std::make_shared<const ParsedRequest>(ParsedRequest{std::move(message), std::move(bytes)});
+  Step(id);
 }
 
 void CallBoard::BeginForwarded(const std::string& bytes, CallDone done) {
@@ -120,9 +140,9 @@ void CallBoard::BeginForwarded(const std::string& bytes, CallDone done) {
   const Caller caller{.principal = request.context().principal(),
                       .address = request.context().client_address(),
                       .deadline = around_.time.clock().Now() + std::chrono::milliseconds(request.context().timeout_ms())};
-  const uint64_t id = NewCall(0, &found->second, request.request(), caller, std::move(done));
+  const uint64_t id = NewCall(0, &found->second, caller, std::move(done));
   calls_.at(id).forwarded = true;
-  Step(id);
+  ParseAndStep(id, std::move(*request.mutable_request()));
 }
 
 void CallBoard::Cancel(uint64_t ticket) {
@@ -137,7 +157,7 @@ void CallBoard::Cancel(uint64_t ticket) {
 // --- On its way
 
 Result<GroupId> CallBoard::GroupFor(const Call& call) const {
-  return call.method->place == Place::kGroupLeader ? call.method->group(call.request) : Result<GroupId>(metadata::kMetadataGroup);
+  return call.method->place == Place::kGroupLeader ? call.method->group(*call.request->message) : Result<GroupId>(metadata::kMetadataGroup);
 }
 
 void CallBoard::Step(uint64_t id) {
@@ -199,11 +219,9 @@ void CallBoard::Serve(uint64_t id) {
   Call& call = calls_.at(id);
   // Handlers may end the call before they return.
   const Method& method = *call.method;
-  const std::string request = call.request;
-  if (Status status = around_.authorizer.CheckCall(call.caller.principal, method.name, request); !status.ok()) return Refused(id, status);
-  if (!method.serve(id, request)) {
-    Finish(id, Status(Reason::kCorruptMessage, "the request of " + method.name + " does not decode"));
-  }
+  const SharedRequest request = call.request;
+  const Status allowed = around_.authorizer.CheckCall(call.caller.principal, method.name, *request->message);
+  allowed.ok() ? method.serve(id, request) : Refused(id, allowed);
 }
 
 void CallBoard::PassOn(uint64_t id, const Leader& leader) {
@@ -219,13 +237,14 @@ void CallBoard::PassOn(uint64_t id, const Leader& leader) {
   }
   Duration left = std::max<Duration>(around_.time.Until(call.deadline), around_.time.tick());
   // A leader that is frozen answers nobody, and another may have taken its place: what does no harm twice is asked for again.
-  if (call.method->repeatable(call.request)) left = std::min(left, limits::kRepeatAfter);
+  if (call.method->repeatable(*call.request->message)) left = std::min(left, limits::kRepeatAfter);
   CallNode(*node,
            {.method = call.method->name,
-            .request = call.request,
+            .request = call.request->bytes,
             .principal = call.caller.principal,
             .client_address = call.caller.address,
-            .timeout = left},
+            .timeout = left,
+            .retried = call.retried},
            [this, id](NodeResponse response) { OnPassedOn(id, std::move(response)); });
 }
 
@@ -245,8 +264,11 @@ void CallBoard::CallNode(const metadata::Node& node, NodeCall call, std::functio
   context.set_timeout_ms(call.timeout / std::chrono::milliseconds(1));
   request.set_method(std::string(call.method));
   request.set_request(std::move(call.request));
-  around_.network.Call(node.description.peer_address, kForwardCall, request.SerializeAsString(), call.timeout + call.grace,
-                       [to = node.id, then = std::move(done)](const Result<std::string>& answer) { then(Unwrap(to, answer)); });
+  PeerDone unwrap = [to = node.id, then = std::move(done)](const Result<std::string>& answer) { then(Unwrap(to, answer)); };
+  const std::string& address = node.description.peer_address;
+  const Duration timeout = call.timeout + call.grace;
+  if (call.retried) return around_.network.ForwardIdempotent(address, request.SerializeAsString(), timeout, std::move(unwrap));
+  around_.network.Call(address, kForwardCall, request.SerializeAsString(), timeout, std::move(unwrap));
 }
 
 // --- Ends
@@ -272,7 +294,7 @@ void CallBoard::Refused(uint64_t id, const Status& status) {
   }
   const bool unknown = status.reason() == Reason::kOutcomeUnknown;
   call.maybe_applied |= unknown;
-  const bool again = MayRetry(status, call.method->repeatable(call.request) ? Idempotence::kIdempotent : Idempotence::kNone);
+  const bool again = MayRetry(status, call.method->repeatable(*call.request->message) ? Idempotence::kIdempotent : Idempotence::kNone);
   const bool in_time = call.deadline > around_.time.now();
   if (again && in_time && !call.forwarded && call.method->place != Place::kHere) {
     const Result<GroupId> group = GroupFor(call);

@@ -18,6 +18,7 @@
 #include <utility>
 
 #include "flotilla/internal/v1/forward.pb.h"
+#include "proto/methods.h"
 #include "server/broker/client_api.h"
 #include "server/broker/peer_network.h"
 #include "server/broker/replicas/leader_waits.h"
@@ -26,6 +27,18 @@
 #include "server/metadata/metadata_machine.h"
 
 namespace flotilla::broker {
+
+// A request is parsed once on a node. Its bytes are kept for forwarding.
+struct ParsedRequest {
+  std::unique_ptr<const google::protobuf::Message> message;
+  std::string bytes;
+};
+using SharedRequest = std::shared_ptr<const ParsedRequest>;
+
+template <typename Request>
+SharedRequest ShareRequest(const Request& request) {
+  return std::make_shared<const ParsedRequest>(ParsedRequest{std::make_unique<const Request>(request), request.SerializeAsString()});
+}
 
 // Where a call is served.
 enum class Place : uint8_t {
@@ -53,6 +66,8 @@ struct NodeCall {
   Duration timeout{};
   // This node waits so much longer than `timeout`, for a response that is sent when the other node's deadline passes.
   Duration grace{};
+  // The sender retries after a lost response, so the call may use the shared stream (PeerNetwork::ForwardIdempotent).
+  bool retried = false;
 };
 
 struct NodeResponse {
@@ -83,10 +98,10 @@ class CallBoard final : private LeaderWaitSink, public LeaderListener {
   template <typename Request>
   struct Handler {
     Place place = Place::kHere;
-    std::function<void(uint64_t id, const Request& request)> serve;
+    std::function<void(uint64_t id, const Request& request)> serve = {};
     // Of kGroupLeader.
     std::function<Result<GroupId>(const Request& request)> group = {};
-    // It does no harm to do it twice, whatever the request says.
+    // Of a method between nodes: it does no harm to do it twice, whatever the request says. Public methods declare that in their protos.
     bool repeatable = false;
     // Of kHere.
     Look look = Look::kNone;
@@ -94,10 +109,15 @@ class CallBoard final : private LeaderWaitSink, public LeaderListener {
   // Before the first call.
   template <typename Request>
   void Register(std::string_view name, Handler<Request> handler);
+  // The same for a handler that takes a Call (call.h). `handler.serve` is not used.
+  template <typename Handle>
+  void RegisterCall(std::string_view name, std::function<void(const Handle&)> serve, Handler<typename Handle::Request> handler = {});
 
   bool Knows(std::string_view method) const { return methods_.contains(method); }
   // `done` once, perhaps before this returns; tickets are the caller's.
   void Begin(uint64_t ticket, std::string_view method, const std::string& request, const Caller& caller, CallDone done);
+  // The same without a ticket, for a request of the method's type. `retried`: as in NodeCall.
+  void Begin(std::string_view method, SharedRequest request, const Caller& caller, bool retried, CallDone done);
   void Cancel(uint64_t ticket);
   // Sends one call to another node, without retries. Calls `done` once, in a later task.
   void CallNode(const metadata::Node& node, NodeCall call, std::function<void(NodeResponse)> done);
@@ -131,19 +151,20 @@ class CallBoard final : private LeaderWaitSink, public LeaderListener {
   struct Method {
     std::string name;
     Place place = Place::kHere;
-    // Parses and serves; CORRUPT_MESSAGE is answered by the board.
-    std::function<bool(uint64_t id, const std::string& request)> serve;
-    std::function<Result<GroupId>(const std::string& request)> group;
-    std::function<bool(const std::string& request)> repeatable;
+    const google::protobuf::Message* prototype = nullptr;
+    std::function<void(uint64_t id, const SharedRequest& request)> serve;
+    std::function<Result<GroupId>(const google::protobuf::Message& request)> group;
+    std::function<bool(const google::protobuf::Message& request)> repeatable;
     Look look = Look::kNone;
   };
   struct Call {
     const Method* method = nullptr;
     uint64_t ticket = 0;
-    std::string request;
+    SharedRequest request;
     Caller caller;
     CallDone done;
     raft::Tick deadline = raft::kNever;
+    bool retried = false;    // as in NodeCall
     bool forwarded = false;  // from another node
     bool synced = false;     // the image was brought up to date for it, or could not be
     Status unsure = {};      // why it could not be
@@ -156,7 +177,10 @@ class CallBoard final : private LeaderWaitSink, public LeaderListener {
   };
   class Sync;
 
-  uint64_t NewCall(uint64_t ticket, const Method* method, const std::string& request, const Caller& caller, CallDone done);
+  template <typename Request>
+  void AddMethod(std::string_view name, Handler<Request> handler, std::function<void(uint64_t, const SharedRequest&)> serve);
+  uint64_t NewCall(uint64_t ticket, const Method* method, const Caller& caller, CallDone done);
+  void ParseAndStep(uint64_t id, std::string bytes);
   void Step(uint64_t id);
   void AwaitConfirmation(uint64_t id);
   void Serve(uint64_t id);
@@ -183,27 +207,37 @@ class CallBoard final : private LeaderWaitSink, public LeaderListener {
 
 template <typename Request>
 void CallBoard::Register(std::string_view name, Handler<Request> handler) {
-  Method method{.name = std::string(name), .place = handler.place, .serve = {}, .group = {}, .repeatable = {}, .look = handler.look};
-  method.serve = [serve = std::move(handler.serve)](uint64_t id, const std::string& bytes) {
-    Request request;
-    if (!request.ParseFromString(bytes)) return false;
-    serve(id, request);
-    return true;
+  auto serve = [typed = std::exchange(handler.serve, {})](uint64_t id, const SharedRequest& request) {
+    typed(id, static_cast<const Request&>(*request->message));
   };
-  method.group = [group = std::move(handler.group)](const std::string& bytes) -> Result<GroupId> {
-    Request request;
-    if (!group || !request.ParseFromString(bytes)) return metadata::kMetadataGroup;
-    return group(request);
+  AddMethod<Request>(name, std::move(handler), std::move(serve));
+}
+
+template <typename Handle>
+void CallBoard::RegisterCall(std::string_view name, std::function<void(const Handle&)> serve, Handler<typename Handle::Request> handler) {
+  AddMethod(name, std::move(handler),
+            [this, typed = std::move(serve)](uint64_t id, const SharedRequest& request) { typed(Handle(*this, id, request)); });
+}
+
+template <typename Request>
+void CallBoard::AddMethod(std::string_view name, Handler<Request> handler, std::function<void(uint64_t, const SharedRequest&)> serve) {
+  const auto group = [typed = std::move(handler.group)](const google::protobuf::Message& request) -> Result<GroupId> {
+    return typed ? typed(static_cast<const Request&>(request)) : metadata::kMetadataGroup;
   };
-  method.repeatable = [always = handler.repeatable](const std::string& bytes) {
-    if constexpr (requires(const Request& request) { request.request_id(); }) {
-      Request request;
-      if (!always && request.ParseFromString(bytes)) return !request.request_id().empty();
+  const auto repeatable = [declared = FindApiMethod(name), always = handler.repeatable](const google::protobuf::Message& request) {
+    if (declared != nullptr) return IsIdempotent(*declared, request);
+    if constexpr (requires(const Request& typed) { typed.request_id(); }) {
+      if (!static_cast<const Request&>(request).request_id().empty()) return true;
     }
-    (void)bytes;
     return always;
   };
-  methods_.emplace(name, std::move(method));
+  methods_.emplace(name, Method{.name = std::string(name),
+                                .place = handler.place,
+                                .prototype = &Request::default_instance(),
+                                .serve = std::move(serve),
+                                .group = group,
+                                .repeatable = repeatable,
+                                .look = handler.look});
 }
 
 // OUTCOME_UNKNOWN if the response does not decode.

@@ -29,16 +29,10 @@ v1::CommitResponse CommittedResponse(TransactionId id, bool deduplicated) {
 
 }  // namespace
 
-void CommitHandler::Commit(uint64_t call, const Result<GroupId>& group, const internal::v1::RawCommitRequest& request) {
-  driver_.WhenReady(call, group,
-                    std::bind_front(&CommitHandler::Start, this, call, std::make_shared<const internal::v1::RawCommitRequest>(request)));
-}
-
-void CommitHandler::Start(uint64_t call, const std::shared_ptr<const internal::v1::RawCommitRequest>& request, Coordinator& coordinator) {
-  const Caller& client = *member_.board.CallerOf(call);
-  const auto respond = [&board = member_.board, call](const Result<v1::CommitResponse>& response) {
-    response.ok() ? board.Answer(call, *response) : board.Fail(call, response.status());
-  };
+void CommitHandler::Commit(const CommitCall& call, Coordinator& coordinator) {
+  const std::shared_ptr<const internal::v1::RawCommitRequest> request = call.shared_request();
+  const Caller& client = *call.caller();
+  const auto respond = [call](const Result<v1::CommitResponse>& response) { call.Respond(response); };
   Attempt attempt{.call = call,
                   .caller = {.principal = client.principal, .address = client.address, .deadline = client.deadline},
                   .done = respond,
@@ -47,15 +41,15 @@ void CommitHandler::Start(uint64_t call, const std::shared_ptr<const internal::v
                   .client = driver_.ClientOf(call)};
   if (!request->group().empty()) {
     Result<groups::PollToken> token = groups::DecodePollToken(request->done());
-    if (!token.ok()) return member_.board.Fail(call, token.status());
-    attempt.token = TokenCommit{
-        .group = request->group(), .member = request->member(), .token = *std::move(token), .principal = member_.board.PrincipalOf(call)};
+    if (!token.ok()) return call.Fail(token.status());
+    attempt.token =
+        TokenCommit{.group = request->group(), .member = request->member(), .token = *std::move(token), .principal = call.principal()};
   } else if (!request->transactional_id().empty()) {
     attempt.sequence = transactions::CommitSequence{.transactional_id = request->transactional_id(),
                                                     .sequence = static_cast<uint64_t>(request->sequence())};
   } else if (!request->queue().empty()) {
     Result<std::vector<queues::Receipt>> receipts = ReceiptsOf(*request);
-    if (!receipts.ok()) return member_.board.Fail(call, receipts.status());
+    if (!receipts.ok()) return call.Fail(receipts.status());
     JobCommit::Jobs jobs{.queue = request->queue(), .receipts = *std::move(receipts), .principal = client.principal};
     attempt.effect = std::make_shared<JobCommit>(std::move(jobs), member_.authorizer, queue_listener_);
   }
@@ -193,7 +187,7 @@ void CommitHandler::Respond(const Attempt& attempt, Result<v1::CommitResponse> r
 }
 
 bool CommitHandler::IsAbandoned(const Attempt& attempt) const {
-  return attempt.call != 0 ? member_.board.CallerOf(attempt.call) == nullptr : attempt.caller.deadline <= driver_.now().monotonic;
+  return attempt.call ? attempt.call.cancelled() : attempt.caller.deadline <= driver_.now().monotonic;
 }
 
 }  // namespace flotilla::broker

@@ -19,6 +19,8 @@
 
 namespace flotilla::broker {
 
+using CommitCall = Call<internal::v1::RawCommitRequest, v1::CommitResponse>;
+
 class CommitHandler {
  public:
   using Done = std::function<void(const Result<v1::CommitResponse>&)>;
@@ -27,8 +29,8 @@ class CommitHandler {
   CommitHandler(const MemberContext& member, TransactionDriver& driver, CommitWriter& writer, GroupTransactions& groups)
       : member_(member), driver_(driver), writer_(writer), groups_(groups) {}
 
-  // `group`: the coordinator's Raft group.
-  void Commit(uint64_t call, const Result<GroupId>& group, const internal::v1::RawCommitRequest& request);
+  // Call it from TransactionDriver::WhenReady.
+  void Commit(const CommitCall& call, Coordinator& coordinator);
   // Commits the request's writes with `effect`, as the node itself, in one attempt. The coordinator is ready. Calls `done` once.
   void CommitAsNode(Coordinator& coordinator, const std::shared_ptr<const internal::v1::RawCommitRequest>& request,
                     std::shared_ptr<CommitEffect> effect, Duration timeout, Done done);
@@ -37,7 +39,7 @@ class CommitHandler {
 
  private:
   struct Attempt {
-    uint64_t call = 0;  // 0: the node's own
+    PendingCall call = {};  // empty: the node's own
     Caller caller;
     Done done;
     Coordinator* coordinator = nullptr;
@@ -50,7 +52,6 @@ class CommitHandler {
     TransactionId id = {};  // 0: not begun, or there are no writes
   };
 
-  void Start(uint64_t call, const std::shared_ptr<const internal::v1::RawCommitRequest>& request, Coordinator& coordinator);
   void Prepare(Attempt attempt, const std::shared_ptr<const internal::v1::RawCommitRequest>& request);
   void OnPrepared(Attempt attempt, Result<PreparedWrites> writes);
   void OnAppended(const Attempt& attempt, Result<std::vector<v1::ProduceResponse>> results);

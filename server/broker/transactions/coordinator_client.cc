@@ -73,12 +73,13 @@ void TransactionCoordinatorClient::Send() {
   send_posted_ = false;
   for (auto& [partition, batches] : std::exchange(enlistments_, {})) {
     for (Enlistments& batch : batches) {
-      router_.SendWithin(limits::kPeerCallTimeout, batch.request, std::bind_front(CompleteEnlistments, std::move(batch.done)));
+      router_.SendWithin(limits::kPeerCallTimeout, ShareRequest(batch.request),
+                         std::bind_front(CompleteEnlistments, std::move(batch.done)));
     }
   }
   for (const auto& [partition, batches] : std::exchange(reports_, {})) {
     for (const internal::v1::ReportOpenTransactionsRequest& report : batches) {
-      router_.SendWithin(limits::kOpenTransactionReportInterval, report, [](const Result<std::string>&) {});
+      router_.SendWithin(limits::kOpenTransactionReportInterval, ShareRequest(report), [](const Result<std::string>&) {});
     }
   }
 }

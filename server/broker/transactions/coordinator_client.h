@@ -8,8 +8,8 @@
 #include <vector>
 
 #include "flotilla/internal/v1/transaction_state.pb.h"
+#include "server/broker/coordinators/coordinator_router.h"
 #include "server/broker/data/transaction_coordinators.h"
-#include "server/broker/routing/coordinator_router.h"
 
 namespace flotilla::broker {
 

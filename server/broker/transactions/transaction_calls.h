@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "server/broker/routing/coordinator_router.h"
+#include "server/broker/coordinators/coordinator_router.h"
 #include "server/broker/transactions/commit_handler.h"
 #include "server/broker/transactions/coordinator_client.h"
 #include "server/broker/transactions/marker_sender.h"
@@ -33,48 +33,49 @@ class TransactionCalls final : public CallService {
   void Tick() override;
 
  private:
+  using InitTransactionsCall = Call<v1::InitTransactionsRequest, v1::InitTransactionsResponse>;
+  using BeginCall = Call<v1::BeginRequest, v1::BeginResponse>;
+  using EndCall = Call<v1::EndRequest, v1::EndResponse>;
+  using GetTransactionCall = Call<v1::GetTransactionRequest, v1::GetTransactionResponse>;
+  using AbortTransactionCall = Call<v1::AbortTransactionRequest, v1::AbortTransactionResponse>;
+  using ListTransactionsCall = Call<v1::ListTransactionsRequest, v1::ListTransactionsResponse>;
+  using ListOwnCall = Call<internal::v1::ListOwnTransactionsRequest, v1::ListTransactionsResponse>;
+  using EnlistCall = Call<internal::v1::EnlistRequest, internal::v1::EnlistResponse>;
+  using ReportCall = Call<internal::v1::ReportOpenTransactionsRequest, internal::v1::ReportOpenTransactionsResponse>;
   // A Begin that waits for the markers of the previous transaction.
   struct WaitingBegin {
-    uint64_t call = 0;
-    v1::BeginRequest request;
+    BeginCall call;
     raft::Tick until = 0;
   };
-  // A ListTransactions that waits for the coordinators.
-  struct Listing {
-    v1::ListTransactionsRequest request;
-    size_t missing = 0;
-    std::vector<v1::ListTransactionsResponse> pages = {};
-    Status failure = {};
-  };
-  template <typename Request>
-  using Handler = void (TransactionCalls::*)(uint64_t call, const Request& request, Coordinator& coordinator);
+  template <typename Handle>
+  using Handler = void (TransactionCalls::*)(const Handle& call, Coordinator& coordinator);
 
   // Completes `route`, so that `handler` runs on the loaded coordinator of the request.
-  template <typename Request>
-  CoordinatorRouter::Route<Request> RouteTo(Handler<Request> handler, CoordinatorRouter::Route<Request> route = {});
+  template <typename Handle>
+  CoordinatorRouter::Route<Handle> RouteToTable(Handler<Handle> handler, CoordinatorRouter::Route<Handle> route = {});
   template <typename Request>
   Result<GroupId> GroupFor(const Request& request) const;
-  Result<GroupId> GroupForCommit(const internal::v1::RawCommitRequest& request) const;
+  Result<GroupId> GroupFor(const internal::v1::RawCommitRequest& request) const;
   TransactionAudience AudienceOf(std::string principal, bool with_participants) const;
 
-  void Init(uint64_t call, const v1::InitTransactionsRequest& request, Coordinator& coordinator);
-  void OnProducerId(uint64_t call, const v1::InitTransactionsRequest& request, const Result<std::string>& bytes);
-  void InitWith(uint64_t call, const v1::InitTransactionsRequest& request, uint64_t unused_producer_id, Coordinator& coordinator);
-  void Begin(uint64_t call, const v1::BeginRequest& request, Coordinator& coordinator);
+  void Commit(const CommitCall& call, Coordinator& coordinator) { commits_.Commit(call, coordinator); }
+  void Init(const InitTransactionsCall& call, Coordinator& coordinator);
+  void OnProducerId(const InitTransactionsCall& call, const Result<std::string>& bytes);
+  void InitWith(const InitTransactionsCall& call, uint64_t unused_producer_id, Coordinator& coordinator);
+  void Begin(const BeginCall& call, Coordinator& coordinator);
   void TryBegin(const WaitingBegin& begin, Coordinator& coordinator);
   void RetryBegin(const WaitingBegin& begin);
   void OnComplete(TransactionId id);
-  void End(uint64_t call, const v1::EndRequest& request, Coordinator& coordinator);
+  void End(const EndCall& call, Coordinator& coordinator);
 
-  void Enlist(uint64_t call, const internal::v1::EnlistRequest& request, Coordinator& coordinator);
-  void Report(uint64_t call, const internal::v1::ReportOpenTransactionsRequest& request, Coordinator& coordinator);
+  void Enlist(const EnlistCall& call, Coordinator& coordinator);
+  void Report(const ReportCall& call, Coordinator& coordinator);
 
-  void Get(uint64_t call, const v1::GetTransactionRequest& request, Coordinator& coordinator);
-  void Abort(uint64_t call, const v1::AbortTransactionRequest& request, Coordinator& coordinator);
-  void List(uint64_t call, const v1::ListTransactionsRequest& request);
-  void ListAll(uint64_t call, const v1::ListTransactionsRequest& request, const Status& synced);
-  void ListOwn(uint64_t call, const internal::v1::ListOwnTransactionsRequest& request, Coordinator& coordinator);
-  void OnListed(uint64_t call, const Result<std::string>& bytes);
+  void Get(const GetTransactionCall& call, Coordinator& coordinator);
+  void Abort(const AbortTransactionCall& call, Coordinator& coordinator);
+  void List(const ListTransactionsCall& call);
+  void ListAll(const ListTransactionsCall& call, const Status& synced);
+  void ListOwn(const ListOwnCall& call, Coordinator& coordinator);
 
   const MemberContext member_;
   CoordinatorRegistry& registry_;
@@ -84,7 +85,6 @@ class TransactionCalls final : public CallService {
   TransactionDriver driver_;
   CommitHandler commits_;
   std::multimap<TransactionId, WaitingBegin> waiting_begins_;  // by the previous transaction
-  std::map<uint64_t, Listing> listings_;                       // by call
 };
 
 }  // namespace flotilla::broker

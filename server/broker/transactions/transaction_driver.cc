@@ -8,7 +8,7 @@
 #include <memory>
 #include <tuple>
 
-#include "server/broker/groups/group_rules.h"
+#include "server/broker/coordinators/request_rules.h"
 #include "server/broker/transactions/participants.h"
 #include "server/errors/refusal.h"
 #include "server/security/permission.h"
@@ -31,13 +31,10 @@ std::string AbortReasonLabel(v1::AbortReason reason) {
 
 // --- Calls
 
-void TransactionDriver::WhenReady(uint64_t call, const Result<GroupId>& group, std::function<void(Coordinator&)> then) {
-  if (!group.ok()) return member_.board.Fail(call, group.status());
-  Coordinator& coordinator = coordinators_.CoordinatorOf(*group);
-  coordinator.WhenReady([this, call, &coordinator, serve = std::move(then)](const Status& status) {
-    if (!status.ok()) return member_.board.Fail(call, status);
+void TransactionDriver::WhenReady(PendingCall call, const Result<GroupId>& group, std::function<void(Coordinator&)> then) {
+  coordinators_.WhenReady(call, group, [this, call, serve = std::move(then)](Coordinator& coordinator) {
     Resume(coordinator);
-    if (member_.board.CallerOf(call) != nullptr) serve(coordinator);
+    if (!call.cancelled()) serve(coordinator);
   });
 }
 
@@ -59,28 +56,15 @@ void TransactionDriver::CommitAtomically(Coordinator& coordinator, const std::fu
   *decided = coordinator.transactions().store().TakeDecided();
 }
 
-void TransactionDriver::Respond(uint64_t call, Coordinator& coordinator, const google::protobuf::MessageLite& response) {
-  Finish(call, coordinator, response.SerializeAsString());
-}
-
-void TransactionDriver::Refuse(uint64_t call, Coordinator& coordinator, const Status& error) { Finish(call, coordinator, error); }
-
-void TransactionDriver::Finish(uint64_t call, Coordinator& coordinator, Result<std::string> result) {
-  WhenSafe(coordinator, [this, call, response = std::move(result)](const Status& safe) {
-    if (!safe.ok()) return member_.board.Fail(call, safe);
-    response.ok() ? member_.board.AnswerBytes(call, *response) : member_.board.Fail(call, response.status());
-  });
-}
-
 // An append that starts after this call also proves the leadership, whichever call made the change.
 void TransactionDriver::WhenSafe(Coordinator& coordinator, Then then) {
   if (coordinator.transactions().store().changed()) return WhenDurable(coordinator, std::move(then));
   coordinator.WhenConfirmed(std::move(then));
 }
 
-transactions::Client TransactionDriver::ClientOf(uint64_t call) const {
-  const std::string principal = member_.board.PrincipalOf(call);
-  return {.user = principal == security::kNobody ? std::string() : principal, .address = AddressText(member_.board.CallerOf(call))};
+transactions::Client TransactionDriver::ClientOf(PendingCall call) const {
+  const std::string principal = call.principal();
+  return {.user = principal == security::kNobody ? std::string() : principal, .address = AddressText(call.caller())};
 }
 
 // --- Markers

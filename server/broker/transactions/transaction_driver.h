@@ -28,8 +28,8 @@ class TransactionDriver {
   TransactionDriver(const MemberContext& member, CoordinatorRegistry& coordinators, MarkerSender& markers)
       : member_(member), coordinators_(coordinators), markers_(markers) {}
 
-  // Calls `then` when the coordinator is loaded, perhaps at once, unless the call has ended. Fails the call if this node does not lead.
-  void WhenReady(uint64_t call, const Result<GroupId>& group, std::function<void(Coordinator&)> then);
+  // As CoordinatorRegistry::WhenReady. It also starts the recovery of a coordinator that has just been loaded.
+  void WhenReady(PendingCall call, const Result<GroupId>& group, std::function<void(Coordinator&)> then);
   // Takes the place of WhenReady for work without a call. The coordinator is ready.
   void Attach(Coordinator& coordinator) { Resume(coordinator); }
 
@@ -39,15 +39,17 @@ class TransactionDriver {
   void CommitAtomically(Coordinator& coordinator, const std::function<void()>& change, Then then);
   // Calls `then` once the table's changes are durable. If there are none, it confirms the leadership, so that no response is stale.
   void WhenSafe(Coordinator& coordinator, Then then);
-  // These respond to the call WhenSafe.
-  void Respond(uint64_t call, Coordinator& coordinator, const google::protobuf::MessageLite& response);
-  void Refuse(uint64_t call, Coordinator& coordinator, const Status& error);
+  // Ends the call WhenSafe.
+  template <typename Handle>
+  void Respond(const Handle& call, Coordinator& coordinator, const Result<typename Handle::Response>& response) {
+    WhenSafe(coordinator, call.Responder(response));
+  }
 
   // Aborts the transaction if it is open and one of its partitions went through an unsafe recovery.
   void AbortIfRecovered(Coordinator& coordinator, TransactionId id);
 
   transactions::Now now() const { return {.monotonic = member_.time.clock().Now(), .wall_ms = member_.time.clock().WallMillis()}; }
-  transactions::Client ClientOf(uint64_t call) const;
+  transactions::Client ClientOf(PendingCall call) const;
   TransactionCounters counters() const;
   void Tick();
 
@@ -62,7 +64,6 @@ class TransactionDriver {
   // Starts the recovery of a coordinator that was loaded since the last call.
   Load& Resume(Coordinator& coordinator);
   void Maintain(Coordinator& coordinator);
-  void Finish(uint64_t call, Coordinator& coordinator, Result<std::string> result);
   void SendMarkers(Coordinator& coordinator, uint64_t generation, const std::vector<TransactionId>& ids, Decided decided);
   void Count(const transactions::Transaction& decided);
   std::vector<TransactionCounters::Unfinished> FindOldest() const;

@@ -141,9 +141,10 @@ Member::Member(const BrokerOptions& options, const BrokerSurroundings& around, s
       key_calls_(Context(), waits_),
       producer_calls_(Context(), decisions_),
       // Draws of its own, from a number that nobody else's come from.
-      group_calls_(Context(), around.readers, Random(Random(random).Next() ^ 0x67726f757073)),
+      coordinators_(Context(), options.lock_log, Random(Random(random).Next() ^ 0x67726f757073)),
+      group_calls_(Context(), coordinators_, around.readers),
       lock_calls_(Context(),
-                  {.coordinators = group_calls_.coordinators(),
+                  {.coordinators = coordinators_,
                    .store = around.store,
                    .readers = around.readers,
                    .streams = options.streams,
@@ -157,12 +158,11 @@ Member::Member(const BrokerOptions& options, const BrokerSurroundings& around, s
                       .leaders = leaders_,
                       .dispatcher = dispatcher_,
                       .waits = waits_}),
-      transaction_calls_(Context(), {.coordinators = group_calls_.coordinators(),
+      transaction_calls_(Context(), {.coordinators = coordinators_,
                                      .groups = group_calls_.transactions(),
                                      .commit_writer = commit_writer_,
                                      .marker_writer = marker_writer_}),
-      queue_calls_(Context(),
-                   {.coordinators = group_calls_.coordinators(), .workers = around.readers, .commits = transaction_calls_.commits()}),
+      queue_calls_(Context(), {.coordinators = coordinators_, .workers = around.readers, .commits = transaction_calls_.commits()}),
       membership_calls_(Context(), decisions_, sizes_,
                         {.identity = callbacks_.identity,
                          .disk_space = [this] { return disk_.space(); },
@@ -172,15 +172,15 @@ Member::Member(const BrokerOptions& options, const BrokerSurroundings& around, s
       clock_watch_(Context(), cluster_clock_),
       disk_space_gate_(Context(), options.disk.reserve_bytes, options.disk_space),
       log_watch_(Context()),
-      services_{&clock_watch_, &topic_calls_, &partition_calls_,   &cluster_calls_, &consume_calls_,    &key_calls_,       &producer_calls_,
-                &group_calls_, &lock_calls_,  &transaction_calls_, &queue_calls_,   &membership_calls_, &disk_space_gate_, &log_watch_},
+      services_{&clock_watch_,       &topic_calls_,    &partition_calls_,  &cluster_calls_,   &consume_calls_,
+                &key_calls_,         &producer_calls_, &coordinators_,     &group_calls_,     &lock_calls_,
+                &transaction_calls_, &queue_calls_,    &membership_calls_, &disk_space_gate_, &log_watch_},
       audit_writer_(MakeAuditWriter(ContextOfAccess())),
       access_services_{MakeLoginCalls(ContextOfAccess()), MakeSecurityCalls(ContextOfAccess()), MakeQuotaReports(ContextOfAccess()),
                        MakeAuditCalls(ContextOfAccess())},
       disk_(options.disk, around.store, around.clock, options.disk_space),
       balancer_(self_, {}),
       followed_(machine_.image()) {
-  group_calls_.coordinators().set_slack(options.lock_log);
   dispatcher_.set_transaction_coordinators(transaction_calls_.coordinators());
   RegisterMakeCoordinators(board_, decisions_, machine_);
   machine_.AddListener(*this);

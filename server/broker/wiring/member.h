@@ -217,6 +217,7 @@ class Member final : private metadata::MetadataListener, private LeaderListener,
   ConsumeCalls consume_calls_;
   KeyCalls key_calls_;
   ProducerCalls producer_calls_;
+  CoordinatorRegistry coordinators_;
   GroupCalls group_calls_;
   LockCalls lock_calls_;
   CommitWriter commit_writer_;

@@ -5,25 +5,15 @@
 #include <chrono>
 
 #include "flotilla/internal/v1/call_stream.pb.h"
-#include "flotilla/internal/v1/forward.pb.h"
 #include "server/errors/error_codec.h"
 #include "server/rpc/byte_buffer.h"
 
 namespace flotilla::rpc {
 namespace {
 
-// A larger request would delay the others, and gains little.
-constexpr size_t kStreamedRequestBytesMax = 64 * limits::kKiB;
 constexpr Duration kCallStreamRetry = std::chrono::seconds(1);
 
 }  // namespace
-
-bool MayBeStreamed(const PeerCall::Request& request) {
-  if (request.method != broker::kForwardCall || request.bytes.size() > kStreamedRequestBytesMax) return false;
-  internal::v1::ForwardCallRequest call;
-  if (!call.ParseFromString(request.bytes)) return false;
-  return call.method() == "/flotilla.internal.v1.QueueService/Take" || call.method() == "/flotilla.internal.v1.QueueService/Settle";
-}
 
 std::shared_ptr<CallStream> CallStream::Open(const std::string& address, std::shared_ptr<ChannelSecurity> security, const SinkPost& sink,
                                              std::shared_ptr<LiveStreams> live) {

@@ -1,5 +1,5 @@
-// Forwards the calls of queue workers to one peer on a shared stream. A unary call costs a round trip more, and about as much CPU time as
-// all the rest of a Take.
+// Forwards the idempotent calls of coordinators to one peer on a shared stream. A unary call costs a round trip more, and about as much CPU
+// time as all the rest of a Take.
 //
 // A unary call can tell that a peer never saw it, and a call on a stream cannot. So only calls that are safe to repeat come here. A stream
 // is used once: it does not reconnect, and calls are unary while there is no usable one. Executor only, except where noted.
@@ -26,8 +26,8 @@ namespace flotilla::rpc {
 inline constexpr std::string_view kStreamCallsMethod = "/flotilla.internal.v1.CallStreamService/StreamCalls";
 // A message takes no further call or response beyond this size.
 inline constexpr size_t kCallStreamMessageBytes = 256 * limits::kKiB;
-
-bool MayBeStreamed(const PeerCall::Request& request);
+// A larger request would delay the others, and gains little.
+inline constexpr size_t kStreamedRequestBytesMax = 64 * limits::kKiB;
 
 class CallStream final : public StreamEvents, public std::enable_shared_from_this<CallStream> {
  public:

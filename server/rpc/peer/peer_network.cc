@@ -91,10 +91,12 @@ class GrpcPeerNetwork::Links {
     }
   }
 
+  void ForwardIdempotent(PeerCall::Request request, broker::PeerDone done) {
+    CallStream* stream = request.bytes.size() <= kStreamedRequestBytesMax ? UsableCallStream(request.address) : nullptr;
+    stream != nullptr ? stream->Call(std::move(request), std::move(done)) : Call(std::move(request), std::move(done));
+  }
+
   void Call(PeerCall::Request request, broker::PeerDone done) {
-    if (CallStream* stream = MayBeStreamed(request) ? UsableCallStream(request.address) : nullptr) {
-      return stream->Call(std::move(request), std::move(done));
-    }
     auto& connection = call_connections_[request.address];
     if (connection == nullptr) connection = std::make_shared<Connection>(request.address, security_);
     const std::shared_ptr<Connection> chosen = connection;
@@ -173,6 +175,11 @@ void GrpcPeerNetwork::SetPeers(const std::vector<broker::Peer>& peers) { links_-
 void GrpcPeerNetwork::Call(const std::string& address, std::string_view method, std::string request, Duration timeout,
                            broker::PeerDone done) {
   links_->Call({.address = address, .method = std::string(method), .bytes = std::move(request), .timeout = timeout}, std::move(done));
+}
+
+void GrpcPeerNetwork::ForwardIdempotent(const std::string& address, std::string request, Duration timeout, broker::PeerDone done) {
+  links_->ForwardIdempotent(
+      {.address = address, .method = std::string(broker::kForwardCall), .bytes = std::move(request), .timeout = timeout}, std::move(done));
 }
 
 void GrpcPeerNetwork::Forward(NodeId to, broker::ForwardRequest request) {

@@ -29,6 +29,11 @@ class LayersTest(unittest.TestCase):
     def test_no_include_points_up(self):
         self.assertEqual([found for name, path in self.sources.items() for found in upward_includes(name, path.read_text())], [])
 
+    def test_queues_and_locks_include_nothing_of_groups(self):
+        for name, path in self.sources.items():
+            if layer_of(name) in ("queues", "locks"):
+                self.assertNotIn('#include "server/broker/groups/', path.read_text(), name)
+
     def test_an_upward_include_is_found(self):
         text = '#include "server/broker/limits.h"\n#include "server/broker/wiring/member.h"\n'
         self.assertEqual(upward_includes("data/dispatcher.h", text), ["data/dispatcher.h includes wiring/member.h"])

@@ -471,6 +471,8 @@ TEST_F(QueueAdminTest, AUserNeitherSeesNorCommitsNorRedirectsTheJobsOfAnotherTop
   const std::vector<v1::Job> jobs = Take(1, "secret");
   EnableAccessControl();
   EXPECT_EQ(Get("q", "alice").topics_size(), 1);
+  EXPECT_EQ(Get("q", "alice").hidden_topic_count(), 1);
+  EXPECT_EQ(Get().hidden_topic_count(), 0);
   EXPECT_EQ(Get("q", "alice").counts().in_flight(), 0);
   EXPECT_THAT(ImportOfExport("alice").DebugString(), testing::Not(HasSubstr("secret")));
   EXPECT_EQ(RefusalOf(StatusOf("TransactionService/Commit", CommitOfJobs(jobs), "alice")), Refusal::kPermissionDenied);
@@ -495,12 +497,38 @@ TEST_F(QueueAdminTest, WithAccessControlAnOrdinaryTopicGetsLettersOnlyIfTheQueue
   EXPECT_THAT(AwaitBlockedNotice(), HasSubstr("dead_letters_of"));
   auto alter = About<v1::AlterQueueRequest>();
   alter.mutable_settings()->set_dead_letter_topic("q.dead");
-  Expect<v1::AlterQueueResponse>("QueueService/AlterQueue", alter);
-  EXPECT_THAT(AwaitBlockedNotice(), HasSubstr("--set transactions=true"));
+  EXPECT_THAT(StatusOf("QueueService/AlterQueue", alter).ToString(), HasSubstr("--set transactions=true"));
   EXPECT_FALSE(FindTopic("q.dead")->configs.contains("transactions"));
   SetTopicSetting("q.dead", "transactions", "true");
+  Expect<v1::AlterQueueResponse>("QueueService/AlterQueue", alter);
   TickUntil([this] { return Get().counts().dead_total() == 1; });
   EXPECT_FALSE(FindTopic("q.dead")->configs.contains("dead_letters_of"));
+}
+
+TEST_F(QueueAdminTest, WithAccessControlAQueueDoesNotTurnOnTransactionsInATopicThatItNamedEarlier) {
+  CreateQueue();
+  auto alter = About<v1::AlterQueueRequest>();
+  alter.mutable_settings()->set_dead_letter_topic("later");
+  Expect<v1::AlterQueueResponse>("QueueService/AlterQueue", alter);
+  CreateTopic("later", {});
+  ProduceValues({"bad"});
+  EnableAccessControl();
+  Reject(1);
+  EXPECT_THAT(AwaitBlockedNotice(), HasSubstr("--set transactions=true"));
+  EXPECT_FALSE(FindTopic("later")->configs.contains("transactions"));
+}
+
+TEST_F(QueueAdminTest, ACompactedTopicIsRefusedAsDeadLetterTopic) {
+  CreateTopic("table", {{"cleanup", "compact"}});
+  auto create = About<v1::CreateQueueRequest>();
+  create.add_topics("jobs");
+  create.mutable_settings()->set_dead_letter_topic("table");
+  EXPECT_THAT(StatusOf("QueueService/CreateQueue", create).ToString(), HasSubstr("is compacted"));
+  CreateQueue();
+  auto alter = About<v1::AlterQueueRequest>();
+  *alter.mutable_settings() = create.settings();
+  EXPECT_THAT(StatusOf("QueueService/AlterQueue", alter).ToString(), HasSubstr("is compacted"));
+  EXPECT_EQ(Get().settings().dead_letter_topic(), "q.dead");
 }
 
 TEST_F(QueueAdminTest, AUserNeitherListsNorChangesNorRedrivesTheJobsOfAnotherTopic) {

@@ -9,9 +9,10 @@
 #include <utility>
 #include <vector>
 
+#include "flotilla/v1/coordination.pb.h"
 #include "flotilla/v1/group.pb.h"
 #include "raft/node/raft_host.h"
-#include "server/broker/routing/coordinator_router.h"
+#include "server/broker/coordinators/coordinator_router.h"
 #include "server/broker/routing/retry.h"
 #include "server/security/gate.h"
 #include "storage/memory/memory_store.h"
@@ -52,9 +53,14 @@ TEST(RetryTest, ARefusalIsFinal) { EXPECT_FALSE(MayRetry(Refuse(Refusal::kFenced
 // Node 1 is the one that the client calls. Node 2 leads the metadata and the coordinator.
 class RoutingTest : public testing::Test, private raft::GroupSink {
  protected:
+  template <typename Request>
+  using CallOf = broker::Call<Request, v1::HeartbeatResponse>;
+
   static constexpr GroupId kCoordinator{77};
+  // Idempotent only with a token. The protos do not declare the other methods under these names, so those always are.
+  static constexpr const char* kForceUnlock = "CoordinationService/ForceUnlock";
   static constexpr CoordinatorService kService{
-      .client_prefix = "/public/", .peer_prefix = "/peer/", .attempt_timeout = seconds(2), .attempt_timeout_max = seconds(3)};
+      .client_prefix = "/flotilla.v1.", .peer_prefix = "/peer/", .attempt_timeout = seconds(2), .attempt_timeout_max = seconds(3)};
 
   struct Node {
     Node(RoutingTest& test, uint64_t id)
@@ -78,7 +84,8 @@ class RoutingTest : public testing::Test, private raft::GroupSink {
     Authorizer authorizer;
     CallBoard board;
     CoordinatorRouter router;
-    std::vector<uint64_t> served;  // calls that reached a handler
+    std::vector<PendingCall> served;  // calls that reached a handler
+    SharedRequest last_request;
   };
 
   RoutingTest() {
@@ -105,15 +112,18 @@ class RoutingTest : public testing::Test, private raft::GroupSink {
 
   void RegisterRoutes(Node& node) {
     const auto group = [](const auto&) { return kCoordinator; };
-    const auto serve = [&node](uint64_t call, const auto&) { node.served.push_back(call); };
+    const auto serve = [&node](const auto& call) {
+      node.served.push_back(call);
+      node.last_request = call.parsed();
+    };
     const auto check = [](const v1::HeartbeatRequest& request) {
       return request.member() == "?" ? Status(Reason::kInvalidArgument, "invalid member") : Status();
     };
-    node.router.Register<v1::HeartbeatRequest>("Heartbeat", {.group = group, .serve = serve, .check = check});
-    node.router.Register<v1::LeaveGroupRequest>("Once", {.group = group, .serve = serve, .repeatable = [](const auto&) { return false; }});
-    node.router.Register<v1::GetGroupRequest>("Again", {.group = group, .serve = serve, .repeatable = [](const auto&) { return true; }});
-    node.router.Register<v1::PollRequest>("Poll", {.group = group, .serve = serve, .wait = [](const auto&) { return seconds(20); }});
-    node.router.Register<v1::GetOffsetsRequest>("Newer", {.group = group, .serve = serve, .level = [](const auto&) { return 4U; }});
+    node.router.Register<CallOf<v1::HeartbeatRequest>>("Heartbeat", {.group = group, .serve = serve, .check = check});
+    node.router.Register<CallOf<v1::ForceUnlockRequest>>(kForceUnlock, {.group = group, .serve = serve});
+    node.router.Register<CallOf<v1::PollRequest>>("Poll",
+                                                  {.group = group, .serve = serve, .wait = [](const auto&) { return seconds(20); }});
+    node.router.Register<CallOf<v1::GetOffsetsRequest>>("Newer", {.group = group, .serve = serve, .level = [](const auto&) { return 4U; }});
     const auto make = [this, &node](uint64_t call, const auto&) {
       CreateCoordinators();
       node.board.AnswerBytes(call, "");
@@ -170,7 +180,8 @@ class RoutingTest : public testing::Test, private raft::GroupSink {
   }
 
   void Call(const std::string& name, Duration timeout = seconds(60), const std::string& request = "") {
-    first_.board.Begin(kTicket, "/public/" + name, request, {.principal = "alice", .address = "client", .deadline = clock_.now + timeout},
+    first_.board.Begin(kTicket, "/flotilla.v1." + name, request,
+                       {.principal = "alice", .address = "client", .deadline = clock_.now + timeout},
                        [this](Result<std::string> result) { result_ = std::move(result); });
     Settle();
   }
@@ -224,9 +235,9 @@ TEST_F(RoutingTest, ACallReachesTheCoordinatorWithTheClientsIdentity) {
   EXPECT_EQ(LastSent().method(), "/peer/Heartbeat");
   Deliver();
   ASSERT_THAT(second_.served, SizeIs(1));
-  EXPECT_EQ(second_.board.CallerOf(second_.served[0])->principal, "alice");
-  EXPECT_EQ(second_.board.CallerOf(second_.served[0])->address, "client");
-  second_.board.AnswerBytes(second_.served[0], "response");
+  EXPECT_EQ(second_.served[0].caller()->principal, "alice");
+  EXPECT_EQ(second_.served[0].caller()->address, "client");
+  second_.served[0].RespondBytes(std::string("response"));
   ASSERT_EQ(Outcome(), "OK");
   EXPECT_EQ(**result_, "response");
 }
@@ -284,7 +295,7 @@ TEST_F(RoutingTest, TheCoordinatorChecksTheFeatureLevelToo) {
 TEST_F(RoutingTest, AForwardedCallIsNotForwardedAgain) {
   Start();
   second_.leaders.Learn(kCoordinator, {.node = NodeId{3}, .epoch = Term{2}});
-  Call("Once");
+  Call(kForceUnlock);
   Deliver();
   EXPECT_THAT(second_.network.calls, IsEmpty());
   first_.leaders.Learn(kCoordinator, {.node = NodeId{3}, .epoch = Term{2}});
@@ -318,17 +329,38 @@ TEST_F(RoutingTest, ALongPollGetsItsWaitOnTopOfTheAttemptTimeout) {
 
 TEST_F(RoutingTest, ACallThatIsNotRepeatableIsSentOnceWithItsWholeDeadline) {
   Start();
-  Call("Once");
+  Call(kForceUnlock);
   EXPECT_EQ(LastSent().context().timeout_ms(), 60'000);
   BreakConnection();
   EXPECT_EQ(Outcome(), "OUTCOME_UNKNOWN");
   EXPECT_THAT(sent(), SizeIs(1));
 }
 
+TEST_F(RoutingTest, OnlyAnIdempotentRequestMayUseTheSharedStream) {
+  Start();
+  v1::ForceUnlockRequest request;
+  Call(kForceUnlock, seconds(60), request.SerializeAsString());
+  EXPECT_EQ(first_.network.idempotent_forwards, 0);
+  request.set_token(7);
+  Call(kForceUnlock, seconds(60), request.SerializeAsString());
+  EXPECT_EQ(first_.network.idempotent_forwards, 1);
+  EXPECT_THAT(sent(), SizeIs(2));
+}
+
+TEST_F(RoutingTest, TheCoordinatorOnTheCalledNodeGetsTheRequestWithoutACopy) {
+  Start();
+  first_.leaders.Learn(kCoordinator, {.node = NodeId{1}, .epoch = Term{2}});
+  const SharedRequest request = ShareRequest(v1::HeartbeatRequest());
+  first_.board.Begin("/flotilla.v1.Heartbeat", request, {.principal = "", .address = "", .deadline = clock_.now + seconds(1)}, false,
+                     [](const Result<std::string>&) {});
+  EXPECT_EQ(first_.last_request, request);
+}
+
 TEST_F(RoutingTest, ACallThatNoLeaderTookEndsWithNoLeader) {
   Start();
   first_.leaders.Lost(kCoordinator, Term{1});
-  first_.router.SendWithin(seconds(1), v1::LeaveGroupRequest(), [this](Result<std::string> result) { result_ = std::move(result); });
+  first_.router.SendWithin(seconds(1), ShareRequest(v1::ForceUnlockRequest()),
+                           [this](Result<std::string> result) { result_ = std::move(result); });
   Pass(milliseconds(950));
   EXPECT_EQ(Outcome(), "pending");
   Pass(milliseconds(50));
@@ -338,7 +370,8 @@ TEST_F(RoutingTest, ACallThatNoLeaderTookEndsWithNoLeader) {
 
 TEST_F(RoutingTest, ACallThatALostLeaderMayHaveAppliedEndsWithOutcomeUnknown) {
   Start();
-  first_.router.SendWithin(seconds(1), v1::HeartbeatRequest(), [this](Result<std::string> result) { result_ = std::move(result); });
+  first_.router.SendWithin(seconds(1), ShareRequest(v1::HeartbeatRequest()),
+                           [this](Result<std::string> result) { result_ = std::move(result); });
   first_.leaders.Lost(kCoordinator, Term{1});
   BreakConnection();
   Pass(seconds(1));
@@ -347,7 +380,9 @@ TEST_F(RoutingTest, ACallThatALostLeaderMayHaveAppliedEndsWithOutcomeUnknown) {
 
 TEST_F(RoutingTest, ALaterAttemptWithoutALeaderDoesNotHideAnUnknownOutcome) {
   Start();
-  first_.router.SendWithin(seconds(1), v1::GetGroupRequest(), [this](Result<std::string> result) { result_ = std::move(result); });
+  v1::ForceUnlockRequest with_token;
+  with_token.set_token(7);
+  first_.router.SendWithin(seconds(1), ShareRequest(with_token), [this](Result<std::string> result) { result_ = std::move(result); });
   first_.leaders.Lost(kCoordinator, Term{1});
   BreakConnection();
   Pass(seconds(1));
@@ -356,7 +391,8 @@ TEST_F(RoutingTest, ALaterAttemptWithoutALeaderDoesNotHideAnUnknownOutcome) {
 
 TEST_F(RoutingTest, AnUnknownOutcomeAtTheDeadlineIsNotReportedAsNoLeader) {
   Start();
-  first_.router.SendWithin(seconds(1), v1::HeartbeatRequest(), [this](Result<std::string> result) { result_ = std::move(result); });
+  first_.router.SendWithin(seconds(1), ShareRequest(v1::HeartbeatRequest()),
+                           [this](Result<std::string> result) { result_ = std::move(result); });
   Pass(milliseconds(950));
   clock_.now += time_.tick();
   time_.Advance(time_.now() + 1);  // the deadline, before the board's tick
@@ -387,7 +423,7 @@ TEST_F(RoutingTest, AnotherNodeAtTheAddressCountsAsNoLeaderButAHandlersMismatchS
   EXPECT_TRUE(response.value().replaced);
   call_second();
   Deliver();
-  second_.board.Fail(second_.served.at(0), Refuse(Refusal::kNodeMismatch, "the request names another node"));
+  second_.served.at(0).Fail(Refuse(Refusal::kNodeMismatch, "the request names another node"));
   EXPECT_EQ(metadata::ReasonOf(response.value().bytes), "NODE_MISMATCH");
   EXPECT_FALSE(response.value().replaced);
 }

@@ -46,6 +46,12 @@ class ScriptedNetwork final : public PeerNetwork {
   void Call(const std::string& address, std::string_view method, std::string request, Duration, PeerDone done) override {
     calls.push_back({address, std::string(method), std::move(request), std::move(done)});
   }
+  void ForwardIdempotent(const std::string& address, std::string request, Duration timeout, PeerDone done) override {
+    ++idempotent_forwards;
+    Call(address, kForwardCall, std::move(request), timeout, std::move(done));
+  }
+
+  int idempotent_forwards = 0;
 };
 
 }  // namespace flotilla::broker

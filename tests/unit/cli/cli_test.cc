@@ -41,6 +41,7 @@ TEST_F(CliTest, ANewTopicWithoutLeadersIsAPartialFailure) {
   EXPECT_EQ(Run({"topic", "create", "leaderless"}), kExitPartial);
   EXPECT_THAT(err, HasSubstr("not every partition has a leader"));
   EXPECT_EQ(Run({"topic", "create", "leaderless2", "-o", "json"}), kExitPartial);
+  EXPECT_EQ(Run({"topic", "create", "leaderless", "--if-not-exists"}), kExitPartial);
 }
 
 TEST_F(CliTest, ATopicIsCreatedListedAndDeleted) {

@@ -199,6 +199,7 @@ struct FakeBroker::Impl final : v1::ProduceService::Service,
     topic.set_partition_count(log->PartitionCount(name));
     topic.set_replication_factor(3);
     topic.set_state(v1::TOPIC_STATE_READY);
+    if (name.starts_with("leaderless")) topic.set_state(v1::TOPIC_STATE_CREATING);
     return topic;
   }
 
@@ -316,7 +317,6 @@ struct FakeBroker::Impl final : v1::ProduceService::Service,
     }
     log->CreateTopic(name, request->has_partition_count() ? request->partition_count() : 3);
     *response->mutable_topic() = Describe(name);
-    if (name.starts_with("leaderless")) response->mutable_topic()->set_state(v1::TOPIC_STATE_CREATING);
     return {};
   }
   grpc::Status GetTopic(grpc::ServerContext* context, const v1::GetTopicRequest* request, v1::GetTopicResponse* response) override {

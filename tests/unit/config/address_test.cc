@@ -1,4 +1,4 @@
-#include "storage/service/address.h"
+#include "deploy/service/address.h"
 
 #include <gmock/gmock.h>
 

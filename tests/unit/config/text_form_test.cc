@@ -1,5 +1,5 @@
 // Configuration files as people save them: read as the clean one, or refused with the cause.
-#include "storage/service/text_form.h"
+#include "deploy/service/text_form.h"
 
 #include <gmock/gmock.h>
 

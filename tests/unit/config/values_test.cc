@@ -1,4 +1,4 @@
-#include "storage/service/values.h"
+#include "deploy/service/values.h"
 
 #include <gmock/gmock.h>
 

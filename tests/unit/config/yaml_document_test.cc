@@ -1,4 +1,4 @@
-#include "storage/service/yaml_document.h"
+#include "deploy/service/yaml_document.h"
 
 #include <gmock/gmock.h>
 

@@ -1,4 +1,4 @@
-#include "client/copy/copy_requests.h"
+#include "client/copy/flotilla/copy_requests.h"
 
 #include <gmock/gmock.h>
 

@@ -1,7 +1,8 @@
 #include <gmock/gmock.h>
 
 #include "client/copy/clusters.h"
-#include "client/copy/kafka_records.h"
+#include "client/copy/kafka/kafka_records.h"
+#include "flotilla/v1/records.pb.h"
 #include "tests/unit/copy/batches.h"
 
 namespace flotilla::copy {
@@ -15,6 +16,15 @@ std::vector<std::string> KafkaBatchesOf(const std::vector<KafkaRecord>& records)
                       std::to_string(batch.append_timestamp_ms) + (batch.append_time ? "!" : ""));
   }
   return batches;
+}
+
+TEST(KafkaRecords, ARecordWithoutATimestampIsMarked) {
+  const Chunk chunk = ChunkOfKafkaRecords(0, {{.offset = 0}, {.offset = 1, .timestamp_ms = 200}}, {.min_ms = 100, .now_ms = 900});
+  v1::RecordSet parsed;
+  ASSERT_TRUE(parsed.ParseFromString(std::string(chunk.batches.at(0).content.view())));
+  EXPECT_TRUE(parsed.records(0).no_timestamp());
+  EXPECT_FALSE(parsed.records(1).no_timestamp());
+  EXPECT_EQ(parsed.records(1).timestamp_ms(), 200);
 }
 
 TEST(KafkaRecords, AppendTimesNeitherFallNorLieAhead) {

@@ -1,4 +1,4 @@
-#include "client/copy/sink_changes.h"
+#include "client/copy/flotilla/sink_changes.h"
 
 #include <gmock/gmock.h>
 

@@ -1,4 +1,4 @@
-#include "storage/service/service_manager.h"
+#include "deploy/service/service_manager.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -81,6 +81,17 @@ TEST(KafkaRecordsTest, NullsHeadersAndTimestampsSurviveInBothDirections) {
   EXPECT_EQ(TranscodeFetched(stored, {.end_offset = 2})->records.view(), batch.substr(0, 12) + Hex("00000000") + batch.substr(16));
 }
 
+TEST(KafkaRecordsTest, TheTimestampMinusOneIsFetchedAgain) {
+  const std::string batch = KafkaBatch(Hex("0c 00 00 00 01 00 00"), {.base_timestamp = -1, .max_timestamp = -1, .records_count = 1});
+  const auto produced = std::get<ProducedBatch>(Transcode(batch));
+  v1::RecordSet parsed;
+  ASSERT_TRUE(parsed.ParseFromString(std::string(produced.content.view())));
+  EXPECT_TRUE(parsed.records(0).no_timestamp());
+  EXPECT_FALSE(parsed.records(0).has_timestamp_ms());
+  const std::vector<client::BatchView> stored = {{.append_timestamp_ms = 5, .records = produced.content.view()}};
+  EXPECT_EQ(TranscodeFetched(stored, {.end_offset = 1})->records.view(), batch.substr(0, 12) + Hex("00000000") + batch.substr(16));
+}
+
 TEST(KafkaRecordsTest, EveryCodecIsRecompressedWithLz4WithinTheBudget) {
   const std::string record = LargeRecord();
   const Bytes expected = CompressLz4(std::get<ProducedBatch>(Transcode(KafkaBatch(record))).content.view());

@@ -1,5 +1,5 @@
 // The port as a client sees it, on sockets of its own: what a library's client would hide is what matters.
-#include "server/http/http_server.h"
+#include "deploy/service/http/http_server.h"
 
 #include <arpa/inet.h>
 #include <gmock/gmock.h>

@@ -1,4 +1,4 @@
-#include "storage/service/latency_histogram.h"
+#include "deploy/service/latency_histogram.h"
 
 #include <gmock/gmock.h>
 

@@ -1,4 +1,4 @@
-#include "storage/service/metrics.h"
+#include "deploy/service/metrics.h"
 
 #include <gmock/gmock.h>
 

@@ -1,4 +1,4 @@
-#include "storage/service/pages.h"
+#include "deploy/service/pages.h"
 
 #include <gmock/gmock.h>
 

@@ -24,7 +24,7 @@ class StreamedCallTest : public ::testing::Test {
     return call.SerializeAsString();
   }
   Result<std::string> Call(const TestNode& to, const std::string& request, Duration timeout = seconds(15)) {
-    return one_.Call(to.address(), std::string(broker::kForwardCall), request, timeout);
+    return one_.Call(to.address(), std::string(broker::kForwardCall), request, timeout, /*idempotent=*/true);
   }
   // Only the error of a streamed call has this text.
   static bool WasStreamed(const Status& error) { return error.message().starts_with("a call forwarded to"); }
@@ -57,7 +57,8 @@ TEST_F(StreamedCallTest, ResponsesAndErrorsReachTheirCalls) {
 TEST_F(StreamedCallTest, ACallThatIsNotSafeToRepeatStaysUnary) {
   OpenStream(two_);
   two_.Note([&] { two_.silent = true; });
-  EXPECT_FALSE(WasStreamed(Call(two_, Forwarded("CreateQueue", ""), milliseconds(20)).status()));
+  EXPECT_FALSE(
+      WasStreamed(one_.Call(two_.address(), std::string(broker::kForwardCall), Forwarded("CreateQueue", ""), milliseconds(20)).status()));
   const Status take = Call(two_, Forwarded("Take", ""), milliseconds(20)).status();
   EXPECT_TRUE(WasStreamed(take));
   EXPECT_EQ(take.reason(), Reason::kOutcomeUnknown);

@@ -1,4 +1,4 @@
-#include "storage/service/grpc_tuning.h"
+#include "deploy/service/grpc_tuning.h"
 
 #include <grpc/support/time.h>
 #include <gtest/gtest.h>

@@ -78,10 +78,12 @@ class TestNode final : public broker::PeerApi, public broker::PeerSink {
     executor_.Post([this, to, request = std::move(request)]() mutable { network_->Forward(to, std::move(request)); });
   }
   // Comes back with the outcome.
-  Result<std::string> Call(const std::string& to, const std::string& method, std::string request, Duration timeout) {
+  Result<std::string> Call(const std::string& to, const std::string& method, std::string request, Duration timeout,
+                           bool idempotent = false) {
     auto outcome = std::make_shared<std::optional<Result<std::string>>>();
     executor_.Post([=, this] {
-      network_->Call(to, method, request, timeout, [=, this](Result<std::string> result) { Note([&] { *outcome = std::move(result); }); });
+      const auto done = [=, this](Result<std::string> result) { Note([&] { *outcome = std::move(result); }); };
+      idempotent ? network_->ForwardIdempotent(to, request, timeout, done) : network_->Call(to, method, request, timeout, done);
     });
     if (!Await([&] { return outcome->has_value(); })) return Status(Reason::kCancelled, "the test waited in vain");
     return **outcome;

@@ -38,6 +38,12 @@ class KafkaAclsTest : public SecurityScene {
   }
 };
 
+TEST_F(KafkaAclsTest, ADeniedListOfGrantsAsksForDescribeWhichSuffices) {
+  const Result<std::set<Need>> needs = NeedsOf(image(), *FindRule("SecurityService/ListGrants"), v1::ListGrantsRequest());
+  ASSERT_EQ(needs->size(), 1U);
+  EXPECT_EQ(Describe(*needs->begin()), "describe the cluster");
+}
+
 TEST_F(KafkaAclsTest, AllOnTheClusterMakesNoAdministrator) {
   ASSERT_EQ(AddAcl("ann", Action::kAdmin, Kind::kCluster, ""), "OK");
   EXPECT_FALSE(IsAdministrator(image(), "ann"));

@@ -103,8 +103,8 @@ Status AddRecordSet(std::string_view record_set, const client::BatchView& batch,
   for (int64_t offset = batch.base_offset; offset < end_offset && !writer.full() && walk.Next(); ++offset) {
     if (walk.field() != 1 || !walk.is_bytes()) return MalformedBatch(batch);
     if (offset < writer.next_offset()) continue;
-    if (!ReadFlotillaRecord(walk.bytes(), record)) return MalformedBatch(batch);
-    if (batch.append_time || record.timestamp_ms == kNoTimestamp) record.timestamp_ms = batch.append_timestamp_ms;
+    if (!ReadFlotillaRecord(walk.bytes(), batch.append_timestamp_ms, record)) return MalformedBatch(batch);
+    if (batch.append_time) record.timestamp_ms = batch.append_timestamp_ms;
     writer.Add(offset, record, attributes, batch.leader_epoch);
   }
   return walk.ok() ? Status() : MalformedBatch(batch);

@@ -3,10 +3,10 @@
 #include <algorithm>
 #include <utility>
 
-#include "client/cpp/utf8.h"
 #include "client/gateway/kafka/wire/limits.h"
 #include "client/gateway/kafka/wire/record_formats.h"
 #include "storage/base/crc32c.h"
+#include "storage/base/utf8.h"
 
 namespace flotilla::gateway::wire {
 namespace {
@@ -71,7 +71,7 @@ std::optional<BatchError> CheckRecord(const ParsedRecord& record) {
     return BatchError{.code = ErrorCode::kInvalidTimestamp, .message = "timestamp " + std::to_string(record.timestamp_ms) + " is negative"};
   }
   for (const ParsedRecord::Header& header : record.headers) {
-    if (!client::IsUtf8(header.key)) return InvalidRecord("a header key is not UTF-8");
+    if (!IsUtf8(header.key)) return InvalidRecord("a header key is not UTF-8");
   }
   return std::nullopt;
 }

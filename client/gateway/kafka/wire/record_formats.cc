@@ -33,6 +33,7 @@ constexpr uint32_t kRecordKey = 1;
 constexpr uint32_t kRecordValue = 2;
 constexpr uint32_t kRecordHeaders = 3;
 constexpr uint32_t kRecordTimestamp = 4;
+constexpr uint32_t kRecordNoTimestamp = 5;
 constexpr uint32_t kHeaderKey = 1;
 constexpr uint32_t kHeaderValue = 2;
 constexpr uint32_t kHeaderValueIsNull = 3;
@@ -146,11 +147,12 @@ bool AppendKafkaRecord(const ParsedRecord& record, int64_t base_timestamp, int32
   return true;
 }
 
-bool ReadFlotillaRecord(std::string_view bytes, ParsedRecord& record) {
+bool ReadFlotillaRecord(std::string_view bytes, int64_t append_timestamp_ms, ParsedRecord& record) {
   record.key.reset();
   record.value.reset();
   record.headers.clear();
   record.timestamp_ms = kNoTimestamp;
+  bool no_timestamp = false;
   client::WireWalk walk(bytes);
   while (walk.Next()) {
     if (walk.field() == kRecordKey && walk.is_bytes()) {
@@ -163,15 +165,18 @@ bool ReadFlotillaRecord(std::string_view bytes, ParsedRecord& record) {
     } else if (walk.field() == kRecordTimestamp && walk.is_number()) {
       if (walk.number() < 0) return false;
       record.timestamp_ms = walk.number();
+    } else if (walk.field() == kRecordNoTimestamp && walk.is_number()) {
+      no_timestamp = walk.number() != 0;
     }
   }
+  if (record.timestamp_ms == kNoTimestamp && !no_timestamp) record.timestamp_ms = append_timestamp_ms;
   return walk.ok();
 }
 
 void AppendFlotillaRecord(const ParsedRecord& record, OutputBuffer& out) {
   const bool has_timestamp = record.timestamp_ms != kNoTimestamp;
-  const auto timestamp = static_cast<uint64_t>(record.timestamp_ms);
-  size_t length = has_timestamp ? ProtoNumberSize(timestamp) : 0;
+  const uint64_t timestamp_or_flag = has_timestamp ? static_cast<uint64_t>(record.timestamp_ms) : 1;
+  size_t length = ProtoNumberSize(timestamp_or_flag);
   if (record.key) length += ProtoBytesSize(record.key->size());
   if (record.value) length += ProtoBytesSize(record.value->size());
   for (const ParsedRecord::Header& header : record.headers) length += ProtoBytesSize(FlotillaHeaderSize(header));
@@ -180,8 +185,7 @@ void AppendFlotillaRecord(const ParsedRecord& record, OutputBuffer& out) {
   if (record.key) at = PutProtoBytes(at, kRecordKey, *record.key);
   if (record.value) at = PutProtoBytes(at, kRecordValue, *record.value);
   for (const ParsedRecord::Header& header : record.headers) at = PutFlotillaHeader(at, header);
-  if (has_timestamp) at = PutProtoNumber(at, kRecordTimestamp, timestamp);
-  out.SetEnd(at);
+  out.SetEnd(PutProtoNumber(at, has_timestamp ? kRecordTimestamp : kRecordNoTimestamp, timestamp_or_flag));
 }
 
 }  // namespace flotilla::gateway::wire

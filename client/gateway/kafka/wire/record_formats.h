@@ -63,8 +63,9 @@ bool ReadKafkaRecord(Reader& reader, int64_t base_timestamp, ParsedRecord& recor
 // Appends the record, unless that would make `out` larger than `size_max`.
 bool AppendKafkaRecord(const ParsedRecord& record, int64_t base_timestamp, int32_t offset_delta, size_t size_max, OutputBuffer& out);
 
-// Parses a serialized flotilla.v1.Record. False if it is malformed or has a negative timestamp.
-bool ReadFlotillaRecord(std::string_view bytes, ParsedRecord& record);
+// Parses a serialized flotilla.v1.Record. False if it is malformed or has a negative timestamp. A record without a timestamp gets
+// `append_timestamp_ms`, unless it has `no_timestamp`.
+bool ReadFlotillaRecord(std::string_view bytes, int64_t append_timestamp_ms, ParsedRecord& record);
 // Appends an element of a flotilla.v1.RecordSet, with the same bytes as protobuf's serializer.
 void AppendFlotillaRecord(const ParsedRecord& record, OutputBuffer& out);
 

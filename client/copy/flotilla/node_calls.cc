@@ -1,0 +1,230 @@
+#include "client/copy/flotilla/node_calls.h"
+
+#include <deque>
+#include <utility>
+
+#include "client/cpp/discovery.h"
+#include "flotilla/v1/cluster.pb.h"
+#include "storage/base/mutex.h"
+
+namespace flotilla::copy {
+namespace {
+
+constexpr size_t kInboxBytesMax = size_t{8} << 20;
+// Counted for each arrival, so that tiny messages are bounded too.
+constexpr size_t kInboxArrivalBytes = 256;
+constexpr Duration kLeaderRefreshTimeout = std::chrono::seconds(5);
+constexpr Duration kLeaderRefreshIntervalMin = std::chrono::seconds(1);
+constexpr Duration kLeaderRefreshIntervalMax = std::chrono::seconds(60);
+
+size_t InboxBytesOf(const Arrival& arrival) { return kInboxArrivalBytes + (arrival.message ? arrival.message->size() : 0); }
+
+// A failure costs only a hop: every node forwards.
+void LearnAllLeaders(client::Client& client) {
+  if (!client.discovery().Fetch(std::nullopt, kLeaderRefreshTimeout).ok()) return;
+  v1::GetMetadataRequest request;
+  do {
+    v1::GetMetadataResponse response;
+    if (!client.Call(request, &response, {.timeout = kLeaderRefreshTimeout}).ok()) return;
+    client.view().Learn(response);
+    request.set_page_token(response.next_page_token());
+  } while (!request.page_token().empty());
+}
+
+}  // namespace
+
+// Any thread.
+class NodeCalls::Inbox {
+ public:
+  // Reads the next message of `stream`, if there is one, as soon as there is free space.
+  void Push(Arrival arrival, std::shared_ptr<client::Stream> stream = nullptr) {
+    {
+      const MutexLock lock(mutex_);
+      bytes_ += InboxBytesOf(arrival);
+      arrivals_.push_back(std::move(arrival));
+      if (stream && bytes_ >= kInboxBytesMax) paused_.push_back(std::exchange(stream, nullptr));
+    }
+    arrived_.NotifyOne();
+    if (stream) stream->Read();
+  }
+
+  std::vector<Arrival> Take(size_t bytes_max, Duration timeout) {
+    std::vector<Arrival> taken;
+    std::vector<std::shared_ptr<client::Stream>> resumed;
+    {
+      const MutexLock lock(mutex_);
+      if (arrivals_.empty() && timeout > Duration::zero()) arrived_.WaitFor(mutex_, timeout);
+      size_t bytes = 0;
+      for (; !arrivals_.empty() && (taken.empty() || bytes < bytes_max); arrivals_.pop_front()) {
+        bytes += InboxBytesOf(arrivals_.front());
+        taken.push_back(std::move(arrivals_.front()));
+      }
+      bytes_ -= bytes;
+      if (bytes_ < kInboxBytesMax) resumed.swap(paused_);
+    }
+    for (const auto& stream : resumed) stream->Read();
+    return taken;
+  }
+
+ private:
+  Mutex mutex_;
+  ConditionVariable arrived_;
+  std::deque<Arrival> arrivals_ FLOTILLA_GUARDED_BY(mutex_);
+  size_t bytes_ FLOTILLA_GUARDED_BY(mutex_) = 0;
+  std::vector<std::shared_ptr<client::Stream>> paused_ FLOTILLA_GUARDED_BY(mutex_);
+};
+
+// A stream that sends its queued requests one after the other. Any thread.
+class NodeCalls::QueuedStream final : public client::StreamEvents, public std::enable_shared_from_this<QueuedStream> {
+ public:
+  QueuedStream(CallId id, std::shared_ptr<Inbox> inbox) : id_(id), inbox_(std::move(inbox)) {}
+
+  std::shared_ptr<client::Stream> Open(client::Connection& connection, const std::string& method) {
+    const MutexLock lock(mutex_);  // gRPC calls back on its own threads, which wait until `stream_` is set
+    stream_ = connection.Open(method, {}, shared_from_this());
+    return stream_;
+  }
+
+  void Write(uint64_t tag, std::vector<Bytes> pieces) {
+    {
+      const MutexLock lock(mutex_);
+      queue_.emplace_back(tag, std::move(pieces));
+      if (std::exchange(writing_, true)) return;
+    }
+    WriteNext();
+  }
+
+  void DropWrites(uint64_t tag) {
+    const MutexLock lock(mutex_);
+    std::erase_if(queue_, [tag](const Request& request) { return request.first == tag; });
+  }
+
+  void Cancel() {
+    if (const auto stream = OpenedStream()) stream->Cancel();
+  }
+
+  void OnMessage(Bytes message) override { inbox_->Push({.call = id_, .message = std::move(message)}, OpenedStream()); }
+  void OnWritten() override { WriteNext(); }
+  void OnEnd(const Error& error) override {
+    {
+      const MutexLock lock(mutex_);
+      stream_.reset();
+      queue_.clear();
+    }
+    const Error closed(client::ErrorCode::kUnavailable, client::reasons::kConnectionLost, client::Retry::kIfIdempotent,
+                       "the broker closed the stream");
+    inbox_->Push({.call = id_, .error = error.ok() ? closed : error});
+  }
+
+ private:
+  using Request = std::pair<uint64_t, std::vector<Bytes>>;
+
+  std::shared_ptr<client::Stream> OpenedStream() {
+    const MutexLock lock(mutex_);
+    return stream_;
+  }
+
+  void WriteNext() {
+    std::shared_ptr<client::Stream> stream;
+    std::vector<Bytes> pieces;
+    {
+      const MutexLock lock(mutex_);
+      writing_ = stream_ != nullptr && !queue_.empty();
+      if (!writing_) return;
+      stream = stream_;
+      pieces = std::move(queue_.front().second);
+      queue_.pop_front();
+    }
+    stream->Write(std::move(pieces), /*more_follows=*/false);
+  }
+
+  const CallId id_;
+  const std::shared_ptr<Inbox> inbox_;
+  Mutex mutex_;
+  std::shared_ptr<client::Stream> stream_ FLOTILLA_GUARDED_BY(mutex_);  // null: it has ended
+  std::deque<Request> queue_ FLOTILLA_GUARDED_BY(mutex_);
+  bool writing_ FLOTILLA_GUARDED_BY(mutex_) = false;
+};
+
+NodeCalls::NodeCalls(client::Client& client)
+    : client_(client), inbox_(std::make_shared<Inbox>()), refreshing_(std::make_shared<std::atomic<bool>>(false)) {}
+
+// A connection cancels its calls, and waits for their last callbacks.
+NodeCalls::~NodeCalls() = default;
+
+std::string NodeCalls::AddressFor(const std::string& topic, int32_t partition) {
+  const bool known = partition < client_.view().PartitionCount(topic).value_or(0);
+  RefreshLeaders(known ? kLeaderRefreshIntervalMax : kLeaderRefreshIntervalMin);
+  return client_.view().AddressFor(topic, partition);
+}
+
+void NodeCalls::RefreshLeaders(Duration if_older_than) {
+  const MonotonicTime now = client_.clock().Now();
+  if ((refreshed_at_ && now - *refreshed_at_ < if_older_than) || refreshing_->exchange(true)) return;
+  refreshed_at_ = now;
+  client_.Post([&cluster = client_, refreshing = refreshing_] {
+    LearnAllLeaders(cluster);
+    *refreshing = false;
+  });
+}
+
+client::Connection& NodeCalls::ConnectionTo(const std::string& address) {
+  std::shared_ptr<client::Connection>& connection = connections_[address];
+  if (!connection) connection = client_.NewConnection(address);
+  return *connection;
+}
+
+CallId NodeCalls::Call(const std::string& address, const std::string& method, std::string request, Duration timeout) {
+  const CallId id = ++last_call_;
+  const auto done = [id, inbox = inbox_](Result<Bytes> response) {
+    if (response.ok()) inbox->Push({.call = id, .message = *std::move(response)});
+    else inbox->Push({.call = id, .error = response.error()});
+  };
+  calls_[id] = {.address = address, .unary = ConnectionTo(address).StartCall(method, {Bytes(std::move(request))}, timeout, {}, done)};
+  return id;
+}
+
+CallId NodeCalls::OpenStream(const std::string& address, const std::string& method, std::optional<std::string> only_request) {
+  const CallId id = ++last_call_;
+  const auto queued = std::make_shared<QueuedStream>(id, inbox_);
+  calls_[id] = {.address = address, .stream = queued};
+  const std::shared_ptr<client::Stream> stream = queued->Open(ConnectionTo(address), method);
+  if (only_request) {
+    stream->Write({Bytes(*std::move(only_request))}, /*more_follows=*/false);
+    stream->CloseWrites();
+  }
+  return id;
+}
+
+void NodeCalls::Write(CallId stream, uint64_t tag, std::vector<Bytes> pieces) {
+  if (const auto call = calls_.find(stream); call != calls_.end()) call->second.stream->Write(tag, std::move(pieces));
+}
+
+void NodeCalls::DropWrites(CallId stream, uint64_t tag) {
+  if (const auto call = calls_.find(stream); call != calls_.end()) call->second.stream->DropWrites(tag);
+}
+
+void NodeCalls::Cancel(CallId call) {
+  const auto open = calls_.find(call);
+  if (open == calls_.end()) return;
+  if (open->second.stream) open->second.stream->Cancel();
+  else open->second.unary->Cancel();
+  calls_.erase(open);
+}
+
+std::vector<Arrival> NodeCalls::Poll(size_t bytes_max, Duration timeout) {
+  std::vector<Arrival> arrivals = inbox_->Take(bytes_max, timeout);
+  for (const Arrival& arrival : arrivals) {
+    const auto call = calls_.find(arrival.call);
+    if (call == calls_.end()) continue;
+    const client::ErrorCode code = arrival.error.code();
+    if (code == client::ErrorCode::kUnavailable || code == client::ErrorCode::kDeadlineExceeded) {
+      client_.view().Avoid(call->second.address);
+      RefreshLeaders(kLeaderRefreshIntervalMin);
+    }
+    if (call->second.unary || !arrival.message) calls_.erase(call);
+  }
+  return arrivals;
+}
+
+}  // namespace flotilla::copy

@@ -1,0 +1,34 @@
+#include "server/broker/coordinators/subscriptions.h"
+
+#include <algorithm>
+#include <set>
+
+#include "server/security/permission.h"
+
+namespace flotilla::broker {
+
+SubscriptionMatch MatchSubscription(const metadata::Image& image, const TopicTexts& topics) {
+  const groups::TopicShapes there = ShapesOf(image, topics);
+  const auto missing = std::find_if(topics.begin(), topics.end(), [&there](const std::string& wanted) {
+    return std::none_of(there.begin(), there.end(), [&wanted](const auto& shape) { return groups::MatchesTopic(wanted, shape.first); });
+  });
+  if (missing == topics.end()) return {};
+  return {.missing = *missing, .nothing_there = there.empty() && missing->back() != '*'};
+}
+
+Status FollowSubscription(const metadata::Image& image, const TopicTexts& topics, groups::Group* group, groups::Now now) {
+  std::set<std::string> wanted = group->Subscriptions();
+  wanted.insert(topics.begin(), topics.end());
+  return group->Follow(ShapesOf(image, wanted), now);
+}
+
+Status AuthorizePartition(const MemberContext& member, const std::string& principal, const groups::PartitionId& partition) {
+  if (!member.authorizer.Enforces(principal) || member.image().FindTopic(partition.topic) == nullptr) return {};
+  const std::string id = partition.topic.ToString();
+  for (const security::Need& need : security::NeedsOf(member.image(), security::Action::kRead, {.name = "", .id = id})) {
+    FLOTILLA_RETURN_IF_ERROR(member.authorizer.Check(principal, need));
+  }
+  return {};
+}
+
+}  // namespace flotilla::broker
