@@ -3,7 +3,7 @@
 if(NOT TARGET flotillad OR NOT TARGET flotilla_cli)
   return()
 endif()
-flotilla_test_binary(flotilla_cpp_driver SOURCES cpp/driver.cc LIBRARIES flotilla_client)
+flotilla_test_binary(flotilla_cpp_driver SOURCES cpp/driver.cc LIBRARIES flotilla_client flotilla_methods)
 
 # The C++ examples of the manual, as one program.
 file(GLOB manual_pages ${PROJECT_SOURCE_DIR}/client/docs/*.md)
@@ -26,7 +26,7 @@ flotilla_client_test(client_python_edges_test SCRIPT python/edges_test.py LABEL 
 flotilla_client_test(client_conformance_test SCRIPT conformance_test.py ARGUMENTS python,cpp FaultsTest
                      LABEL cluster TIMEOUT 240)
 flotilla_client_test(client_conformance_features_test SCRIPT conformance_test.py
-                     ARGUMENTS python,cpp CommitsTest ReadersTest ProducersTest KeysTest LABEL cluster TIMEOUT 180)
+                     ARGUMENTS python,cpp CommitsTest ReadersTest ProducersTest KeysTest RetriesTest LABEL cluster TIMEOUT 180)
 flotilla_client_test(client_conformance_transactions_test SCRIPT conformance_test.py ARGUMENTS python,cpp TransactionsTest
                      LABEL cluster TIMEOUT 180)
 flotilla_client_test(client_conformance_queues_test SCRIPT conformance_test.py ARGUMENTS python,cpp QueuesTest

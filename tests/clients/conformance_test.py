@@ -18,6 +18,7 @@ from conformance_producers import KeysTest, ProducersTest  # noqa: F401
 from conformance_queues import QueueFaultsTest, QueuesTest, WorkersTest  # noqa: F401
 from conformance_readers import ReadersTest  # noqa: F401
 from conformance_records import RecordsTest  # noqa: F401
+from conformance_retries import RetriesTest  # noqa: F401
 from conformance_transactions import TransactionFaultsTest, TransactionsTest  # noqa: F401
 from conformance_wire import OutageTest, PermissionsTest, WireTest  # noqa: F401
 from scene import main

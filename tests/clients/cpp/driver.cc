@@ -1,4 +1,8 @@
 // The driver for C++. ../README.md has its commands; this one lacks send, create, pour, relay, lock and elect.
+#include <google/protobuf/descriptor.h>
+#include <google/protobuf/message.h>
+#include <google/protobuf/util/json_util.h>
+
 #include <chrono>
 #include <condition_variable>
 #include <cstdio>
@@ -24,6 +28,7 @@
 #include "client/cpp/queue.h"
 #include "client/cpp/topics.h"
 #include "client/cpp/transaction.h"
+#include "proto/methods.h"
 
 namespace flotilla::client {
 namespace {
@@ -429,6 +434,18 @@ void SendDelayed(Client& client, const std::string& topic, const std::string& va
   SayOutcomeOfBody(producer->SendAndWait({.value = value, .headers = NotBefore::After(delay).headers()}).error());
 }
 
+void CallMethods(Client& client) {
+  const auto new_message = [](const google::protobuf::Descriptor* type) {
+    return std::unique_ptr<google::protobuf::Message>(google::protobuf::MessageFactory::generated_factory()->GetPrototype(type)->New());
+  };
+  for (std::string line; std::getline(std::cin, line);) {
+    const ApiMethod& method = *FindApiMethod(line.substr(0, line.find(' ')));
+    const auto request = new_message(method.input_type());
+    if (!google::protobuf::util::JsonStringToMessage(line.substr(line.find('{')), request.get()).ok()) throw std::invalid_argument(line);
+    SayOutcomeOfBody(client.Call(*request, new_message(method.output_type()).get()));
+  }
+}
+
 int Run(Words words) {
   if (words.size() < 3) return 2;
   words.resize(6);
@@ -455,6 +472,7 @@ int Run(Words words) {
   else if (command == "stale") ReadStale(client, topic, words[3]);
   else if (command == "work") WorkOnQueue(client, topic, std::stoi(words[3]), milliseconds(std::stoi(words[4])), words[5]);
   else if (command == "delay") SendDelayed(client, topic, words[3], milliseconds(std::stoi(words[4])));
+  else if (command == "call") CallMethods(client);
   else return 2;
   return 0;
 }

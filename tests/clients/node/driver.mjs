@@ -122,6 +122,13 @@ const commands = {
     say(await outcome(client.admin.createTopic({ topic, replicationFactor: 1 })));
   },
 
+  async call() {
+    for await (const line of input) {
+      const [, name, request] = /^\S+\/(\w+) \S* (.*)$/.exec(line);
+      say(await outcome(client.admin[name[0].toLowerCase() + name.slice(1)](JSON.parse(request))));
+    }
+  },
+
   async pour(count, size) {
     const producer = client.producer(topic);
     await producer.send({ value: "first" });

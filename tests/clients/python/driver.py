@@ -3,7 +3,9 @@
 import collections
 import contextlib
 import datetime
+import importlib
 import os
+import pathlib
 import signal
 import sys
 import threading
@@ -12,6 +14,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import flotilla
 from flotilla.v1 import admin_pb2
+from google.protobuf import descriptor_pool
 
 VARIABLES = {"ca": "FLOTILLA_CA", "cert": "FLOTILLA_CERT", "key": "FLOTILLA_KEY", "api_key": "DRIVER_API_KEY"}
 OPTIONS = {option: os.environ.get(variable) for option, variable in VARIABLES.items()}
@@ -106,6 +109,22 @@ def send(client, topic, *sizes):
 
 def create(client, topic):
     tell(lambda: client.admin.CreateTopic(admin_pb2.CreateTopicRequest(topic={"name": topic}, replication_factor=1)))
+
+
+def unary_call(client, line):
+    """Returns the stub's method and the request."""
+    path, request, _ = line.split(" ", 2)
+    method = descriptor_pool.Default().FindMethodByName(path[1:].replace("/", "."))
+    module = "flotilla.v1." + pathlib.Path(method.containing_service.file.name).stem + "_pb2"
+    stub = client.stub(getattr(importlib.import_module(module + "_grpc"), method.containing_service.name + "Stub"))
+    return getattr(stub, method.name), getattr(importlib.import_module(module), method.input_type.name).FromString(bytes.fromhex(request))
+
+
+def call(client, _topic):
+    importlib.import_module("flotilla.v1.security_pb2")
+    for line in sys.stdin:
+        method, request = unary_call(client, line)
+        tell(lambda: method(request))
 
 
 def pour(client, topic, count, size):

@@ -5,6 +5,7 @@ import (
 	"bufio"
 	"context"
 	"crypto/rand"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"log"
@@ -14,6 +15,10 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"flotilla.internal/flotilla"
 	"flotilla.internal/flotilla/flotillav1"
@@ -36,7 +41,7 @@ func main() {
 		"relay": relay, "lock": lock, "elect": elect, "bench": bench, "write": write, "flood": flood, "retry": retry,
 		"serve": serve, "batches": batches, "read": read, "member": member, "reader": reader, "keys": keys,
 		"process": process, "transact": transact, "uncommitted": uncommitted, "stale": stale,
-		"work": work, "delay": delay}[os.Args[1]]()
+		"work": work, "delay": delay, "call": call}[os.Args[1]]()
 }
 
 func check(err error) {
@@ -119,6 +124,20 @@ func create() {
 	one := int32(1)
 	_, err := client.Admin.CreateTopic(ctx, &flotillav1.CreateTopicRequest{Topic: &flotillav1.TopicRef{Name: topic}, ReplicationFactor: &one})
 	tell(err)
+}
+
+func call() {
+	newMessage := func(descriptor protoreflect.MessageDescriptor) proto.Message {
+		return must(protoregistry.GlobalTypes.FindMessageByName(descriptor.FullName())).New().Interface()
+	}
+	for input.Scan() {
+		words := strings.Split(input.Text(), " ")
+		name := protoreflect.FullName(strings.ReplaceAll(words[0][1:], "/", "."))
+		method := must(protoregistry.GlobalFiles.FindDescriptorByName(name)).(protoreflect.MethodDescriptor)
+		request := newMessage(method.Input())
+		check(proto.Unmarshal(must(hex.DecodeString(words[1])), request))
+		tell(client.Conn().Invoke(ctx, words[0], request, newMessage(method.Output())))
+	}
 }
 
 func pour() {

@@ -12,8 +12,13 @@ import flotilla.client.ProducerRecord;
 import flotilla.client.TopicOptions;
 import flotilla.v1.CreateTopicRequest;
 import flotilla.v1.TopicRef;
+import io.grpc.CallOptions;
+import io.grpc.MethodDescriptor;
+import io.grpc.stub.ClientCalls;
+import java.io.ByteArrayInputStream;
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.HexFormat;
 import java.util.List;
 import java.util.Random;
 import java.util.Scanner;
@@ -41,6 +46,7 @@ public record Driver(Flotilla client, String topic, List<String> arguments) {
       case "consume" -> driver.consume();
       case "send" -> driver.send();
       case "create" -> driver.create();
+      case "call" -> driver.call();
       case "pour" -> driver.pour();
       case "relay" -> driver.relay();
       case "lock" -> driver.lock();
@@ -188,6 +194,26 @@ public record Driver(Flotilla client, String topic, List<String> arguments) {
   private void create() {
     var request = CreateTopicRequest.newBuilder().setTopic(TopicRef.newBuilder().setName(topic));
     tell(() -> client.admin().createTopic(request.setReplicationFactor(1).build()));
+  }
+
+  private void call() {
+    while (INPUT.hasNextLine()) {
+      String[] words = INPUT.nextLine().split(" ");
+      var request = new ByteArrayInputStream(HexFormat.of().parseHex(words[1]));
+      tell(() -> call(methodAt(words[0].split("/")), request));
+    }
+  }
+
+  private <Q, A> void call(MethodDescriptor<Q, A> method, ByteArrayInputStream request) {
+    ClientCalls.blockingUnaryCall(client.channel(), method, CallOptions.DEFAULT, method.parseRequest(request));
+  }
+
+  private static MethodDescriptor<?, ?> methodAt(String[] path) {
+    try {
+      return (MethodDescriptor<?, ?>) Class.forName(path[1] + "Grpc").getMethod("get" + path[2] + "Method").invoke(null);
+    } catch (ReflectiveOperationException missing) {
+      throw new AssertionError(missing);
+    }
   }
 
   private void pour() {
