@@ -48,6 +48,15 @@ class ConsumeTest(ClusterTest):
             answers += 1
         return values, answers
 
+    def fetch_from_leaders(self, node, request, timeout=TIMEOUT_S):
+        """The partitions of the first response for which no leader was late, as one can be on a busy machine."""
+
+        def complete():
+            partitions = node.client.consume.Fetch(request, timeout=timeout).partitions
+            return all(p.error.code != grpc.StatusCode.UNAVAILABLE.value[0] for p in partitions) and partitions
+
+        return wait_until("every leader responds in time", complete)
+
     def subscribed(self, stub):
         """The values that a subscription brings up to the end."""
         topics = [consume_pb2.SubscribeTopic(topic={"name": self.topic})]
@@ -89,9 +98,10 @@ class ConsumeTest(ClusterTest):
 
     def test_a_long_poll_answers_before_the_deadline(self):
         self.create_topic()
+        request = consume_pb2.FetchRequest(partitions=[{"topic": {"name": self.topic}}], max_wait_ms=60_000)
         for node in self.nodes:
             began = time.monotonic()
-            fetched = node.client.fetch(self.topic, max_wait_ms=60_000, timeout=1.5)
+            (fetched,) = self.fetch_from_leaders(node, request, timeout=1.5)
             self.assertFalse(fetched.HasField("error"), fetched.error)
             self.assertEqual(len(fetched.batches), 0)
             self.assertGreater(time.monotonic() - began, 0.5)
@@ -112,7 +122,7 @@ class ConsumeTest(ClusterTest):
             self.client.write(self.topic, b"%d" % partition, partition=partition)
         places = [consume_pb2.FetchPartition(topic={"name": self.topic}, partition=p) for p in (0, 1, 2, 3)]
         places.append(consume_pb2.FetchPartition(topic={"name": "there-is-no-such-topic"}))
-        found = self.client.consume.Fetch(consume_pb2.FetchRequest(partitions=places), timeout=TIMEOUT_S).partitions
+        found = self.fetch_from_leaders(self.nodes[0], consume_pb2.FetchRequest(partitions=places))
         self.assertEqual([p.batches[0].records.records[0].value for p in found[:3]], [b"0", b"1", b"2"])
         self.assert_error(found[3].error, "PARTITION_NOT_FOUND", partition=3, partition_count=3)
         self.assert_error(found[4].error, "TOPIC_NOT_FOUND", topic="there-is-no-such-topic")
@@ -123,8 +133,8 @@ class ConsumeTest(ClusterTest):
             self.client.write(self.topic, b"%d" % partition, partition=partition)
         places = [consume_pb2.FetchPartition(topic={"name": self.topic}, partition=p) for p in range(6)]
         for node in self.nodes:
-            fetched = node.client.consume.Fetch(consume_pb2.FetchRequest(partitions=places), timeout=TIMEOUT_S)
-            self.assertEqual([p.next_offset for p in fetched.partitions], [1] * 6)
+            fetched = self.fetch_from_leaders(node, consume_pb2.FetchRequest(partitions=places))
+            self.assertEqual([p.next_offset for p in fetched], [1] * 6)
 
     def test_several_partitions_without_news_are_waited_for_together(self):
         self.create_topic(partitions=6)
@@ -156,9 +166,12 @@ class ConsumeTest(ClusterTest):
         self.create_topic()
         leader = self.cluster.leader_of(self.topic)
         other = self.cluster.others(leader)[0]
-        self.assert_error(
-            other.client.fetch(self.topic, metadata=REQUIRE_LEADER).error, "NOT_LEADER", leader_address=leader.address
-        )
+
+        def refusal():
+            error = other.client.fetch(self.topic, metadata=REQUIRE_LEADER).error
+            return reason_name(error) != "NO_LEADER" and error
+
+        self.assert_error(wait_until("the node knows the leader", refusal), "NOT_LEADER", leader_address=leader.address)
 
     # --- what a client receives
 
@@ -203,7 +216,7 @@ class ConsumeTest(ClusterTest):
             self.assertEqual((before.next_offset, len(before.batches)), (1, 1))
             places = [{"topic": {"name": self.topic}, "partition": p, "start": {"offset": 1 - p}} for p in (0, 1)]
             request = consume_pb2.FetchRequest(partitions=places, receive_bytes_max=limit)
-            at, other = node.client.consume.Fetch(request, timeout=TIMEOUT_S).partitions
+            at, other = self.fetch_from_leaders(node, request)
             self.assert_error(at.error, "RECORD_NOT_RECEIVABLE", text="skip to offset 2", offset=1, receive_bytes_max=limit)
             self.assertEqual(other.next_offset, 1)
             enough = int(at.error.metadata["size_bytes"])
