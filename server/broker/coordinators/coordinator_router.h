@@ -101,7 +101,7 @@ class CoordinatorRouter {
   void SendWithin(Duration timeout, SharedRequest request, CallDone done, const std::string& principal = {});
   // Sends `own` to the first `partitions` coordinators, and responds with what `merge` makes of their pages. One error fails the call.
   template <typename Handle, typename OwnRequest, typename Merge>
-  void ListAll(const Handle& call, OwnRequest own, uint32_t partitions, Merge merge);
+  void ListAll(const Handle& call, OwnRequest own, uint32_t partitions, const Merge& merge);
 
   // COORDINATORS_MISSING: the cluster's feature level is too low for coordinators.
   Status Supported() const;
@@ -190,7 +190,7 @@ void CoordinatorRouter::RegisterInternal(std::string_view name, Route<Handle> ro
 }
 
 template <typename Handle, typename OwnRequest, typename Merge>
-void CoordinatorRouter::ListAll(const Handle& call, OwnRequest own, uint32_t partitions, Merge merge) {
+void CoordinatorRouter::ListAll(const Handle& call, OwnRequest own, uint32_t partitions, const Merge& merge) {
   using Page = Handle::Response;
   const auto pages = std::make_shared<std::vector<Page>>();
   const auto on_page = [call, pages, partitions, merge](const Result<std::string>& bytes) {
