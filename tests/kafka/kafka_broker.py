@@ -31,6 +31,7 @@ class KafkaBroker:
             "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,RELAYED:PLAINTEXT",
             "log.dirs": folder / "data", "auto.create.topics.enable": "false", "group.initial.rebalance.delay.ms": 0,
             "log.cleaner.backoff.ms": 500, "log.cleaner.dedupe.buffer.size": 8 << 20,
+            "log.initial.task.delay.ms": 86_400_000,  # no retention check, which would delete the records with old timestamps
             "offsets.topic.num.partitions": 1, "offsets.topic.replication.factor": 1, "transaction.state.log.num.partitions": 1,
             "transaction.state.log.replication.factor": 1, "transaction.state.log.min.isr": 1}
         if passwords:
