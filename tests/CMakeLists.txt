@@ -8,7 +8,12 @@ if(FLOTILLA_MOLD AND NOT FLOTILLA_SANITIZE MATCHES "thread")
 endif()
 
 # support first: its libraries are for the other folders.
-foreach(folder support unit unit/server_rpc proto storage raft raft_node sim crash mutants fuzz bench examples cluster console clients kafka torture abuse deploy lint)
+set(folders support unit unit/server_rpc proto storage raft raft_node sim crash mutants fuzz bench examples cluster console clients kafka
+            torture abuse deploy lint)
+if(FLOTILLA_SANITIZE MATCHES "thread")
+  list(REMOVE_ITEM folders sim fuzz) # their programs have one thread
+endif()
+foreach(folder IN LISTS folders)
   if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/CMakeLists.txt)
     add_subdirectory(${folder})
   endif()
