@@ -233,6 +233,20 @@ class QueueCommandsTest(GatewayScene):
             by_key = sorted(done.stdout.split(), key=lambda value: value[0])
             self.assertEqual(by_key, [f"{key}{number}" for key in "abcd" for number in range(6)])
 
+    def test_a_key_that_has_moved_waits_for_its_job_behind_an_open_transaction(self):
+        self.create_topic(replication_factor=1, config={"transactions": "true"})
+        producer = TransactionalProducer(self.client, self.topic)
+        producer.begin()
+        self.assert_written(producer.write(self.topic, b"aborted"))
+        self.flotilla("produce", self.topic, "-K", ":", typed="k:1\n")
+        self.flotilla("topic", "add-partitions", self.topic, "2")
+        self.flotilla("produce", self.topic, "-K", ":", "--partition", "1", typed="k:2\n")
+        self.flotilla("queue", "create", self.queue, "--topics", self.topic, "--order", "key")
+        take = json.dumps({"queue": self.queue, "topics": [self.topic], "maxWaitMs": 0})
+        self.assertEqual(json.loads(self.flotilla("call", "QueueService/Take", "--data", take).stdout).get("jobs", []), [])
+        producer.end(commit=False)
+        self.assertEqual(self.execute(self.worker("--until-empty", "--", "cat")).stdout, "12")
+
     def test_commands_run_in_parallel(self):
         self.fill("a\nb\nc\n")
         self.execute(self.worker("--parallel", "3", "-n", "3", "--", "sh", "-c", "touch $(cat); until ls a b c; do sleep 0.05; done"))

@@ -232,7 +232,10 @@ std::optional<int64_t> QueueReader::UnreadSince(const queues::Source& source) {
     return partition.unread_since_ms;
   }
   const bool at_end = partition.end == source.next && (partition.ahead.ticket != 0 || partition.fresh_until > member_.time.now());
-  return at_end || partition.unavailable ? std::nullopt : std::optional(partition.unread_since_ms);
+  if (!at_end || partition.has_open_transaction) return partition.unread_since_ms;
+  // A transaction that opens does not end the long poll.
+  partition.unread_since_ms = member_.time.clock().WallMillis() - kSourceLongPoll / std::chrono::milliseconds(1);
+  return std::nullopt;
 }
 
 bool QueueReader::AdmitByAppendTime(queues::Queue& queue, const Uuid& topic, size_t ready_max, int64_t until_ms, queues::Now now) {
@@ -350,7 +353,7 @@ void QueueReader::OnLoaded(const queues::SourceKey& key, Fetch Partition::* slot
   const bool is_ahead = slot == &Partition::ahead;
   if (is_ahead) {
     partition.end = loaded.at_end ? std::optional(loaded.next) : std::nullopt;
-    partition.unavailable = !loaded.status.ok() && loaded.log_start <= fetch.offset;
+    partition.has_open_transaction = loaded.has_open_transaction;
     partition.end_check = fetch.end_check;
     partition.fetched_bytes = loaded.memory_bytes;
     partition.fresh_until = member_.time.In(kSourceEndFresh);

@@ -86,7 +86,7 @@ class QueueReader {
     uint64_t end_check = 0;
     raft::Tick fresh_until = 0;
     size_t fetched_bytes = 0;  // large batches exceed a fetch's limit, so this predicts the next fetch
-    bool unavailable = false;  // it has failed
+    bool has_open_transaction = false;
     // For AdmitByAppendTime. No unread record is older than `unread_since_ms`.
     int64_t unread_since_ms = 0;
     bool held_back = false;
@@ -106,7 +106,7 @@ class QueueReader {
   // Added partitions move keys, so the order per key then spans partitions. Admits the topic's records from before `until_ms`, oldest
   // first. False: some are left, and no later record may be admitted.
   bool AdmitByAppendTime(queues::Queue& queue, const Uuid& topic, size_t ready_max, int64_t until_ms, queues::Now now);
-  // A lower bound of the append times of the source's unread records. Nothing: it has none, or is unavailable.
+  // A lower bound of the append times of the source's unread records. Nothing: it has none.
   std::optional<int64_t> UnreadSince(const queues::Source& source);
   Buffered BufferedOf(const queues::Source& source, size_t records);
   FetchKind NextFetchKind(const Partition& partition, Offset offset) const;

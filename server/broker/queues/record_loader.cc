@@ -50,6 +50,7 @@ void RecordLoader::OnRead(uint64_t token, ReadAnswer answer) {
   load.read = 0;
   load.log_start = answer.result.log_start_offset;
   load.last_stable_offset = answer.result.last_stable_offset();
+  load.high_watermark = answer.result.high_watermark;
   if (!answer.status.ok()) return Finish(token, answer.status);
   const SourceLog& log = load.request.log;
   // A job's key is hashed with the name of its topic, which a deleted topic does not have.
@@ -89,8 +90,12 @@ void RecordLoader::Finish(uint64_t ticket, Result<RecordRange> range) {
   const Offset next = range->end;
   const size_t memory_bytes = range->memory_bytes;
   if (range->first < next) cache_.Insert(load.request.log, std::make_shared<const RecordRange>(*std::move(range)));
-  load.done(
-      {.status = {}, .log_start = load.log_start, .next = next, .at_end = next >= load.last_stable_offset, .memory_bytes = memory_bytes});
+  load.done({.status = {},
+             .log_start = load.log_start,
+             .next = next,
+             .at_end = next >= load.last_stable_offset,
+             .has_open_transaction = load.last_stable_offset < load.high_watermark,
+             .memory_bytes = memory_bytes});
 }
 
 // --- Single records

@@ -29,6 +29,7 @@ class RecordLoader final : private ReadSink {
     // The cache covers the offsets from the request's up to this one.
     Offset next = {};
     bool at_end = false;  // `next` is the last stable offset
+    bool has_open_transaction = false;
     size_t memory_bytes = 0;
   };
   using Done = std::function<void(const Loaded&)>;
@@ -53,6 +54,7 @@ class RecordLoader final : private ReadSink {
     uint64_t read = 0;  // 0: the batches are being indexed
     Offset log_start = {};
     Offset last_stable_offset = {};
+    Offset high_watermark = {};
   };
 
   void OnRead(uint64_t token, ReadAnswer answer) override;

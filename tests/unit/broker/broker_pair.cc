@@ -87,8 +87,8 @@ BrokerPair::~BrokerPair() {
 
 Broker& BrokerPair::node(NodeId id) { return *nodes_.at(id.value() - 1)->broker; }
 
-void BrokerPair::LoseForwardedParts() {
-  for (const auto& each : nodes_) each->forwards = false;
+void BrokerPair::LoseForwardedParts(bool lose) {
+  for (const auto& each : nodes_) each->forwards = !lose;
 }
 
 void BrokerPair::Run() {

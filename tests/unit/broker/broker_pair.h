@@ -29,7 +29,7 @@ class BrokerPair {
   int64_t wall_ms() const { return clock_.WallMillis(); }
 
   // From now on, reads and appends that a node forwards to the other one are lost.
-  void LoseForwardedParts();
+  void LoseForwardedParts(bool lose = true);
 
   // Runs all tasks and disk writes. No time passes.
   void Run();

@@ -427,11 +427,26 @@ TEST_F(AddedPartitionsTest, ABacklogThatIsMergedStarvesNoOtherTopic) {
   EXPECT_GE(std::ranges::count(values, "t"), 2);
 }
 
-TEST_F(AddedPartitionsTest, AnUnavailablePartitionHoldsBackTheOthersOnlyUntilItsFetchFails) {
+TEST_F(AddedPartitionsTest, AnUnavailablePartitionHoldsBackTheOthers) {
   AddPartitions(2);  // one on each node
-  for (uint32_t partition = 0; partition < 2; ++partition) ProduceOfOneKey(partition, {"a", "b"});
+  ProduceOfOneKey(0, {"1"});
+  ProduceOfOneKey(1, {"2"});
+  ProduceOfOneKey(0, {"3"});
   pair_.LoseForwardedParts();
-  EXPECT_EQ(FinishJobs(2), "ab");
+  for (int take = 0; take < 4; ++take) EXPECT_EQ(FinishJobs(1), "");
+  pair_.LoseForwardedParts(false);
+  EXPECT_EQ(FinishJobs(3), "123");
+}
+
+TEST_F(AddedPartitionsTest, AnUnavailablePartitionThatHasNoEarlyRecordsHoldsBackNothing) {
+  AddPartitions(2);
+  for (int take = 0; take < 130; ++take) ASSERT_EQ(FinishJobs(1), "");  // more than ten minutes
+  pair_.LoseForwardedParts();
+  for (int take = 0; take < 4; ++take) EXPECT_EQ(FinishJobs(1), "");
+  pair_.LoseForwardedParts(false);
+  for (uint32_t partition = 0; partition < 2; ++partition) ProduceOfOneKey(partition, {"a"});
+  pair_.LoseForwardedParts();
+  EXPECT_EQ(FinishJobs(1), "a");
 }
 
 TEST_F(WorkerCallsTest, AQueueIsCreatedOnceAndKeepsItsOrder) {
