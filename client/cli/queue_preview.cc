@@ -6,12 +6,10 @@
 
 #include "client/cli/pages.h"
 #include "client/cli/queue_options.h"
+#include "proto/api_limits.h"
 
 namespace flotilla::cli {
 namespace {
-
-// A summary with this many topics may omit some.
-constexpr int kQueueSummaryTopicsMax = 100;
 
 struct DeletedOffsets {
   int64_t first = 0;

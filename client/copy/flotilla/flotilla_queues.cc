@@ -7,13 +7,12 @@
 
 #include "client/copy/flotilla/flotilla_calls.h"
 #include "client/copy/patterns.h"
+#include "proto/api_limits.h"
 
 namespace flotilla::copy {
 namespace {
 
 constexpr int32_t kQueuesFeatureLevel = 8;
-// A QueueSummary names no more topics than this.
-constexpr int kQueueSummaryTopicsMax = 100;
 
 // A cluster below the feature level of queues has none.
 Result<v1::ListQueuesResponse> ListAllQueues(client::Client& client) {

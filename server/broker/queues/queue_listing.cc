@@ -3,6 +3,7 @@
 #include <set>
 #include <utility>
 
+#include "proto/api_limits.h"
 #include "server/broker/coordinators/request_rules.h"
 #include "server/broker/messages/paging.h"
 #include "server/broker/queues/queue_admin.h"
@@ -13,7 +14,6 @@
 namespace flotilla::broker {
 namespace {
 
-constexpr size_t kQueueSummaryTopicsMax = 100;
 // A coordinator scans a page of up to this many partitions for the call. For a larger page it uses the periodic scan.
 constexpr size_t kListedPositionsMax = 64;
 // A page ends at this size, so that any stub can receive it.
@@ -158,7 +158,7 @@ void QueueAdmin::Summarize(const ListOwnCall& call, Coordinator& coordinator, co
       const metadata::Topic* topic = VisibleTopic(principal, id);
       if (topic == nullptr) continue;
       names.insert(topic->name);
-      if (names.size() > kQueueSummaryTopicsMax) names.erase(std::prev(names.end()));
+      if (std::ssize(names) > kQueueSummaryTopicsMax) names.erase(std::prev(names.end()));
       AddJobCounts(jobs.counts, &sum);
     }
     v1::QueueSummary& summary = *response.add_queues();
