@@ -51,10 +51,15 @@ std::vector<Bytes> ProduceEncoder::Finish(int64_t correlation_id, const v1::Prod
   envelope.set_correlation_id(correlation_id);
   envelope.set_combine_answers(true);
   std::string head = envelope.SerializeAsString();
-  OpenField(head, v1::ProduceStreamRequest::kRequestFieldNumber, request.ByteSizeLong() + std::exchange(items_bytes_, 0));
+  OpenField(head, v1::ProduceStreamRequest::kRequestFieldNumber, request.ByteSizeLong() + items_bytes_);
   request.AppendToString(&head);
+  return FinishAfter(std::move(head));
+}
+
+std::vector<Bytes> ProduceEncoder::FinishAfter(std::string head) {
   pieces_.insert(pieces_.begin(), Bytes(std::move(head)));
   if (!pending_.empty()) pieces_.emplace_back(std::exchange(pending_, {}));
+  items_bytes_ = 0;
   item_count_ = 0;
   return std::exchange(pieces_, {});
 }

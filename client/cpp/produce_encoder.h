@@ -1,4 +1,4 @@
-// Serializes a flotilla.v1.ProduceStreamRequest as pieces. Large batches are shared and not copied. Pure.
+// Serializes a flotilla.v1.ProduceRequest as pieces. Large batches are shared and not copied. Pure.
 #pragma once
 
 #include <cstddef>
@@ -17,6 +17,8 @@ class ProduceEncoder {
   void Add(const v1::ProduceItem& item, const v1::RecordBatch& batch, const Bytes& content);
   void AddWithoutBatch(const v1::ProduceItem& item);
   // `request` has no items. Afterwards the encoder is empty again.
+  std::vector<Bytes> FinishUnary(const v1::ProduceRequest& request) { return FinishAfter(request.SerializeAsString()); }
+  // The same, inside a ProduceStreamRequest.
   std::vector<Bytes> Finish(int64_t correlation_id, const v1::ProduceRequest& request);
 
   int item_count() const { return item_count_; }
@@ -25,6 +27,7 @@ class ProduceEncoder {
  private:
   // `head` is the item up to its content.
   void AddItem(const std::string& head, const Bytes& content);
+  std::vector<Bytes> FinishAfter(std::string head);
 
   // The items are `pieces_`, and then `pending_`.
   std::vector<Bytes> pieces_;

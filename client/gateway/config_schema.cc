@@ -192,7 +192,7 @@ std::vector<Setting> SettingsOf(GatewayConfig& target) {
       {"http.max_header_size", SizeField(&http.header_bytes_max, kKibibyte, kMebibyte), "The maximum size of a request's URL and headers."},
       {"http.max_body_size", SizeField(&http.body_bytes_max, kKibibyte, 1'024 * kMebibyte), "The maximum size of a request's body."},
       {"http.request_memory", SizeField(&http.request_memory_bytes, kMebibyte, 65'536 * kMebibyte),
-       "The memory for request bodies above 16 KiB, over all connections."},
+       "The memory for requests with a body above 16 KiB, over all connections."},
       {"http.response_memory", SizeField(&http.response_memory_bytes, kMebibyte, 65'536 * kMebibyte),
        "The memory for responses that clients have not read yet."},
       {"http.request_timeout", DurationField(&http.request_timeout, milliseconds(100), minutes(10)),

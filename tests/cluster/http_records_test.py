@@ -1,4 +1,5 @@
 """The gateway's routes under /topics/ against real nodes."""
+import base64
 import concurrent.futures
 import gzip
 import json
@@ -6,6 +7,7 @@ import pathlib
 import re
 import resource
 import subprocess
+import unittest
 import urllib.parse
 
 from gateway_scene import GatewayScene, SecuredGatewayScene
@@ -15,6 +17,10 @@ from open_transactions import TransactionalProducer
 from scene import long_scene, main
 
 LINES = {"Content-Type": "application/x-ndjson"}
+
+
+def memory_of(gateway, name):
+    return int(re.search(rf"{name}:\s*(\d+) kB", pathlib.Path(f"/proc/{gateway.process.pid}/status").read_text())[1]) << 10
 
 
 class RecordCalls(HttpCalls):
@@ -166,18 +172,45 @@ class HttpRecordsTest(RecordCalls, GatewayScene):
         ]
         gateway = self.extra_gateway({"http": {"request_memory": "64MiB"}})
         self.ok(self.request("POST", f"/topics/{self.topic}/records", b"first", port=port_of(gateway)))
-
-        def memory(name):
-            return int(re.search(rf"{name}:\s*(\d+) kB", pathlib.Path(f"/proc/{gateway.process.pid}/status").read_text())[1]) << 10
-
-        resident = memory("VmRSS")
+        resident = memory_of(gateway, "VmRSS")
         if not SANITIZED:  # a sanitizer's own memory would count
-            resource.prlimit(gateway.process.pid, resource.RLIMIT_DATA, (memory("VmData") + (160 << 20),) * 2)
+            resource.prlimit(gateway.process.pid, resource.RLIMIT_DATA, (memory_of(gateway, "VmData") + (160 << 20),) * 2)
         for path, media_type, body, problem in requests:
             response = self.request("POST", path, body, {"Content-Type": media_type}, port=port_of(gateway))
             self.assertIn(problem, json.loads(response.body)["message"])
             if not SANITIZED:
-                self.assertLess(memory("VmHWM") - resident, 64 << 20, body[:40])
+                self.assertLess(memory_of(gateway, "VmHWM") - resident, 64 << 20, body[:40])
+
+    @unittest.skipIf(SANITIZED, "a sanitizer's own memory would count")
+    def test_concurrent_large_requests_fit_into_the_request_memory(self):
+        topics = [f"{self.topic}-{number}" for number in range(12)]
+        for topic in topics:
+            self.client.create_topic(topic, 1, 1, config={"record_bytes_max": str(4 << 20)})
+        gateway = self.extra_gateway({"http": {"max_body_size": "4MiB", "request_memory": "64MiB"}})
+        value = b"x" * 2_700_000
+
+        def post(number):
+            topic = topics[number // 2]
+            if number % 2:
+                return self.request("POST", f"/topics/{topic}/records", value, port=port_of(gateway))
+            call = {"topic": {"name": topic}, "items": [{"batch": {"records": {"records": [{"value": base64.b64encode(value).decode()}]}}}]}
+            return self.call("ProduceService/Produce", call, port=port_of(gateway))
+
+        for topic in topics:
+            self.ok(self.request("POST", f"/topics/{topic}/records", b"first", port=port_of(gateway)))
+        resident = memory_of(gateway, "VmRSS")
+        with concurrent.futures.ThreadPoolExecutor(24) as pool:
+            for node in self.nodes:
+                node.pause()
+            try:
+                responses = pool.map(post, range(24))
+                wait_until("requests wait for memory", lambda: gateway.metric("flotilla_gateway_http_request_memory_bytes") > 40 << 20)
+            finally:
+                for node in self.nodes:
+                    node.resume()
+            for response in responses:
+                self.assertNotIn("error", json.dumps(self.ok(response)))
+        self.assertLess(memory_of(gateway, "VmHWM") - resident, 64 << 20)
 
     def test_a_partial_failure_is_no_success_and_names_its_line(self):
         self.assert_refused(self.post(b"v"), 404, "TOPIC_NOT_FOUND")

@@ -29,10 +29,15 @@ bool IsPlainAscii(std::string_view bytes) {
 
 }  // namespace
 
+bool MayNeedConversion(const Request& head) {
+  const std::string name = DeclaredCharset(head);
+  return !name.empty() && name != "utf8" && name != "usascii";
+}
+
 client::Result<Charset> CharsetOf(const Request& request) {
   const std::string_view body = request.body.view();
+  if (!MayNeedConversion(request) || body.starts_with("\xef\xbb\xbf")) return Charset::kUtf8;
   const std::string name = DeclaredCharset(request);
-  if (name.empty() || name == "utf8" || name == "usascii" || body.starts_with("\xef\xbb\xbf")) return Charset::kUtf8;
   if (body.starts_with("\xff\xfe")) return Charset::kUtf16Little;
   if (body.starts_with("\xfe\xff")) return Charset::kUtf16Big;
   if (name == "utf16le") return Charset::kUtf16Little;

@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "client/gateway/http/charset.h"
 #include "client/gateway/http/errors.h"
 #include "client/gateway/http/socket_writer.h"
 #include "deploy/service/values.h"
@@ -20,6 +21,8 @@ constexpr size_t kHeadReadBytes = size_t{4} << 10;
 constexpr size_t kBodyReadBytes = size_t{64} << 10;
 // A body up to this size does not wait for http.request_memory, so that large uploads cannot block small requests.
 constexpr size_t kUnbudgetedBodyBytesMax = size_t{16} << 10;
+// Parsing a body takes up to this many times http.max_body_size, besides the body.
+constexpr size_t kParseCopiesMax = 4;
 // A client that sends nothing for this long loses its request memory to a request that waits for it.
 constexpr Duration kBodyStallTimeout = std::chrono::seconds(5);
 // For the requests in flight when the server stops.
@@ -29,6 +32,11 @@ constexpr Duration kLingerTimeout = std::chrono::seconds(2);
 
 client::Error ShuttingDown(client::Retry retry) {
   return client::Error(client::ErrorCode::kUnavailable, client::reasons::kShuttingDown, retry, "the gateway is stopping");
+}
+
+// A request holds its body and the message for the nodes until they respond.
+size_t MemoryOfRequest(const Request& head, size_t body_bytes, const Settings& settings) {
+  return body_bytes + std::min(MayNeedConversion(head) ? body_bytes * kCharsetGrowthMax : body_bytes, settings.body_bytes_max);
 }
 
 // Cancels a request in flight when the server stops.
@@ -125,7 +133,7 @@ class HttpConnection {
       const bool continues = status == IoStatus::kOk || (status == IoStatus::kTimedOut && may_wait);
       if (!continues) co_return ReadFailure(status);
     }
-    memory.ShrinkTo(parser.received_body_bytes());
+    memory.ShrinkTo(MemoryOfRequest(parser.request(), parser.received_body_bytes(), settings_));
     co_return client::Error();
   }
 
@@ -134,7 +142,7 @@ class HttpConnection {
     const Request& head = parser.request();
     const client::Error refusal = co_await services_.router.Admit(head, stop_);
     if (!refusal.ok()) co_return stop_.stop_requested() ? ShuttingDown(client::Retry::kSafe) : refusal;
-    const size_t bytes = parser.framing().body_bytes.value_or(settings_.body_bytes_max);
+    const size_t bytes = MemoryOfRequest(head, parser.framing().body_bytes.value_or(settings_.body_bytes_max), settings_);
     std::optional<MemoryBudget::Reservation> reservation = co_await services_.request_memory.Reserve(bytes, stop_, deadline);
     if (stop_.stop_requested()) co_return ShuttingDown(client::Retry::kSafe);
     if (!reservation) co_return Overloaded("other requests use all request memory", "http.request_memory", settings_.request_memory_bytes);
@@ -233,6 +241,11 @@ class HttpConnection {
 };
 
 }  // namespace
+
+size_t SharedRequestMemory(const Settings& settings) {
+  const size_t parse_bytes = kParseCopiesMax * settings.body_bytes_max;
+  return std::max(settings.request_memory_bytes, parse_bytes + settings.body_bytes_max) - parse_bytes;
+}
 
 Task<void> ServeConnection(const ConnectionServices& services, Socket& socket, std::stop_token stop) {
   HttpConnection connection(services, socket, stop);

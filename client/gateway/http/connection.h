@@ -17,6 +17,9 @@ struct ConnectionServices {
   const MemoryBudget& response_memory;
 };
 
+// The capacity of ConnectionServices::request_memory: http.request_memory, less what is set aside for the one request being parsed.
+size_t SharedRequestMemory(const Settings& settings);
+
 // After `stop` an event stream ends at once, and any other request in flight gets a few seconds to finish.
 // The references outlive the task.
 Task<void> ServeConnection(const ConnectionServices& services, Socket& socket, std::stop_token stop);

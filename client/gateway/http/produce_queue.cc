@@ -1,10 +1,9 @@
 #include "client/gateway/http/produce_queue.h"
 
-#include <google/protobuf/unknown_field_set.h>
-
 #include <algorithm>
 #include <utility>
 
+#include "client/cpp/produce_encoder.h"
 #include "client/gateway/http/record_limits.h"
 #include "client/gateway/http/record_support.h"
 #include "flotilla/v1/produce.pb.h"
@@ -165,13 +164,12 @@ ProduceQueue::Batches ProduceQueue::TakeBatches(Lane& lane) {
 Task<void> ProduceQueue::Call(const std::string& address, const Batches& batches) {
   v1::ProduceRequest request;
   request.mutable_topic()->set_name(topic_);
+  client::ProduceEncoder encoder;
+  v1::ProduceItem item;
   MonotonicTime deadline = services_.loop.Now() + kProduceGracePeriod;
   for (const std::shared_ptr<Batch>& batch : batches) {
-    v1::ProduceItem& item = *request.add_items();
     item.set_partition(batch->partition);
-    // The records are serialized already. On the wire an unknown field with their number is the same as the field itself.
-    google::protobuf::UnknownFieldSet& fields = *v1::RecordBatch::GetReflection()->MutableUnknownFields(item.mutable_batch());
-    fields.AddLengthDelimited(v1::RecordBatch::kRecordsFieldNumber)->assign(batch->records.view());
+    encoder.Add(item, v1::RecordBatch::default_instance(), batch->records);
     deadline = std::max(deadline, batch->deadline);
   }
   CallOptions options;
@@ -181,9 +179,13 @@ Task<void> ProduceQueue::Call(const std::string& address, const Batches& batches
   ++counters_.calls;
   counters_.batches += batches.size();
   v1::ProduceResponse response;
-  const Task<client::Error> call = services_.backend.Call(caller_, request, response, options);
-  client::Error error = co_await call;
-  if (error.ok() && response.results_size() != request.items_size()) error = MalformedResponse("Produce");
+  RawRequest raw;
+  raw.method = "/flotilla.v1.ProduceService/Produce";
+  raw.pieces = encoder.FinishUnary(request);
+  const Task<client::Result<Bytes>> call = services_.backend.CallRaw(caller_, raw, options);
+  const client::Result<Bytes> bytes = co_await call;
+  client::Error error = ParseResponse(bytes, response);
+  if (error.ok() && response.results_size() != std::ssize(batches)) error = MalformedResponse("Produce");
 
   if (error.code() == client::ErrorCode::kNotFound ||
       (error.ok() && metadata_ != nullptr && response.partition_count() != metadata_->partitions_size())) {

@@ -16,7 +16,7 @@ std::string ConnectionLimitResponse(size_t connections_max) {
 
 struct Server::State {
   State(EventLoop& loop, const Settings& settings, Backend& backend, Authenticator& authenticator)
-      : request_memory(loop, settings.request_memory_bytes),
+      : request_memory(loop, SharedRequestMemory(settings)),
         response_memory(loop, settings.response_memory_bytes),
         services{.loop = loop, .settings = settings, .backend = backend, .response_memory = response_memory},
         router(services, authenticator),

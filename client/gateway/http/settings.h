@@ -29,7 +29,7 @@ struct Settings {
 
   size_t header_bytes_max = size_t{32} << 10;
   size_t body_bytes_max = size_t{16} << 20;
-  size_t request_memory_bytes = size_t{64} << 20;
+  size_t request_memory_bytes = size_t{192} << 20;
   size_t response_memory_bytes = size_t{64} << 20;
   // Open event streams.
   size_t streams_max = 1'000;

@@ -50,7 +50,8 @@ class RecordsBackend final : public Backend {
   Task<client::Result<Bytes>> CallRaw(Caller& caller, const RawRequest& request, const CallOptions& /*options*/) override {
     co_await Yield(loop_);
     if (caller.stop.stop_requested()) co_return client::Error(client::ErrorCode::kCancelled, "CANCELLED", client::Retry::kNever, "");
-    const std::string bytes(request.pieces.front().view());
+    std::string bytes;
+    for (const Bytes& piece : request.pieces) bytes += piece.view();
     if (request.method.ends_with("/Produce")) co_return Bytes(Produce(caller, bytes));
     co_return Bytes(request.method.ends_with("/Lookup") ? Lookup(bytes) : ListOffsets(bytes));
   }
