@@ -1,7 +1,4 @@
 # The C++ client library. gRPC shows in connection.cc alone.
-find_library(FLOTILLA_LZ4 lz4 REQUIRED)   # liblz4-dev
-find_library(FLOTILLA_ZSTD zstd REQUIRED) # libzstd-dev
-
 flotilla_library(
   flotilla_client
   SOURCES client.cc
@@ -40,4 +37,4 @@ flotilla_library(
           transactional_member.cc
   HEADERS messages
   PUBLIC flotilla_base flotilla_tls
-  PRIVATE flotilla_methods flotilla_partitioner gRPC::grpc++ ${FLOTILLA_LZ4} ${FLOTILLA_ZSTD})
+  PRIVATE flotilla_methods flotilla_partitioner gRPC::grpc++ flotilla_compression)

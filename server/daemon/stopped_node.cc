@@ -103,7 +103,7 @@ void ShowKept(const storage::Entry& entry, const Talk& talk) {
   }
 }
 
-void ShowRecords(const storage::Entry& entry, partition::Decompressor& decompressor, const Talk& talk) {
+void ShowRecords(const storage::Entry& entry, const Talk& talk) {
   if (partition::IsCompactedEntry(entry.header)) return ShowKept(entry, talk);
   const Result<partition::BatchHeader> header = partition::DecodeBatchHeader(entry.payload.view());
   if (!header.ok()) {
@@ -119,7 +119,7 @@ void ShowRecords(const storage::Entry& entry, partition::Decompressor& decompres
   std::string plain(records.view());
   if (header->codec != partition::Codec::kNone) {
     plain.assign(header->uncompressed_bytes, '\0');
-    const Status status = decompressor.Decompress(header->codec, records.view(), plain.data(), plain.size());
+    const Status status = partition::DecompressFrame(header->codec, records.view(), plain.data(), plain.size());
     if (!status.ok()) {
       talk.out << "    " << status << '\n';
       return;
@@ -173,7 +173,7 @@ void ShowControl(const storage::Entry& entry, const Talk& talk) {
   }
 }
 
-void ShowPayload(const storage::Entry& entry, partition::Decompressor& decompressor, const Talk& talk) {
+void ShowPayload(const storage::Entry& entry, const Talk& talk) {
   const bool metadata = entry.header.group == metadata::kMetadataGroup;
   switch (entry.header.kind) {
     case storage::EntryKind::kConfiguration: {
@@ -186,7 +186,7 @@ void ShowPayload(const storage::Entry& entry, partition::Decompressor& decompres
       if (!metadata && start.ok()) talk.out << "    log_start=" << *start << '\n';
       return;
     }
-    case storage::EntryKind::kData: return metadata ? ShowMetadata(entry, talk) : ShowRecords(entry, decompressor, talk);
+    case storage::EntryKind::kData: return metadata ? ShowMetadata(entry, talk) : ShowRecords(entry, talk);
     case storage::EntryKind::kControl: return metadata ? ShowMetadata(entry, talk) : ShowControl(entry, talk);
     case storage::EntryKind::kGap:
     case storage::EntryKind::kNoop: return;
@@ -259,13 +259,12 @@ int DumpLog(const DumpOptions& options, const Talk& talk) {
   LogIndex next = options.from ? LogIndex{*options.from} : bounds->first_index();
   LogIndex end = bounds->last_index() + 1;
   if (options.count && *options.count < end - std::min(next, end)) end = next + *options.count;
-  partition::Decompressor decompressor;
   while (next < end) {
     const Result<std::vector<storage::Entry>> entries = logs.Read(group, next, end, {.bytes = kDumpBytes});
     if (!entries.ok()) return Fail(entries.status(), talk);
     for (const storage::Entry& entry : *entries) {
       ShowEntry(entry.header, talk);
-      if (options.payloads) ShowPayload(entry, decompressor, talk);
+      if (options.payloads) ShowPayload(entry, talk);
     }
     next = next + entries->size();
   }

@@ -1,7 +1,4 @@
 # The broker's partition logic: no gRPC, no generated code.
-find_library(FLOTILLA_LZ4 lz4 REQUIRED)   # liblz4-dev
-find_library(FLOTILLA_ZSTD zstd REQUIRED) # libzstd-dev
-
 flotilla_library(
   flotilla_partition
   SOURCES
@@ -49,4 +46,4 @@ flotilla_library(
     transaction_marker.cc
     unapplied_keys.cc
   PUBLIC flotilla_raft flotilla_refusal
-  PRIVATE ${FLOTILLA_LZ4} ${FLOTILLA_ZSTD})
+  PRIVATE flotilla_compression)

@@ -166,7 +166,7 @@ Bytes RecordBuffer::Seal(const BatchHeader& header) && {
   return Bytes(std::move(memory_), payload);
 }
 
-Result<PreparedBatch> PrepareBatch(RecordBuffer records, const BatchClaims& claims, Decompressor& decompressor) {
+Result<PreparedBatch> PrepareBatch(RecordBuffer records, const BatchClaims& claims) {
   const std::string_view bytes = records.view();
   FLOTILLA_RETURN_IF_ERROR(CheckClaims(bytes.size(), claims));
   const uint32_t crc = crc32c::Value(bytes);
@@ -175,7 +175,7 @@ Result<PreparedBatch> PrepareBatch(RecordBuffer records, const BatchClaims& clai
   std::unique_ptr<char[]> unpacked;
   if (claims.codec != Codec::kNone) {
     unpacked = std::make_unique_for_overwrite<char[]>(claims.uncompressed_bytes);
-    FLOTILLA_RETURN_IF_ERROR(decompressor.Decompress(claims.codec, bytes, unpacked.get(), claims.uncompressed_bytes));
+    FLOTILLA_RETURN_IF_ERROR(DecompressFrame(claims.codec, bytes, unpacked.get(), claims.uncompressed_bytes));
     plain = {unpacked.get(), claims.uncompressed_bytes};
   }
   Result<RecordSetSummary> summary = WalkRecordSet(plain, {});
@@ -191,9 +191,9 @@ Result<PreparedBatch> PrepareBatch(RecordBuffer records, const BatchClaims& clai
                        .plain_crc32c = claims.codec == Codec::kNone ? crc : crc32c::Value(plain)};
 }
 
-PreparedBatch CompressBatch(PreparedBatch batch, Codec codec, Compressor& compressor) {
+PreparedBatch CompressBatch(PreparedBatch batch, Codec codec) {
   if (codec == Codec::kNone || batch.codec != Codec::kNone) return batch;
-  const std::string frame = compressor.Compress(codec, batch.records.view());
+  const std::string frame = CompressFrame(codec, batch.records.view());
   if (frame.size() >= batch.records.size()) return batch;
   batch.codec = codec;
   batch.crc32c = crc32c::Value(frame);

@@ -3,8 +3,7 @@
 //   RecordBuffer buffer(size);                                   // any thread: the one place where the
 //   records are copied to
 //   ... read the records from the network into buffer.data() ...
-//   Result<PreparedBatch> batch = PrepareBatch(std::move(buffer), {.codec = Codec::kNone, .crc32c = sent},
-//   decompressor);
+//   Result<PreparedBatch> batch = PrepareBatch(std::move(buffer), {.codec = Codec::kNone, .crc32c = sent});
 //   ... the partition decides ...
 //   Bytes payload = std::move(batch->records).Seal(header);      // the header goes in front, in place
 //
@@ -122,9 +121,9 @@ struct PreparedBatch {
 // Checks the bytes against the claims and the limits that hold for every topic: sizes, CRC, codec, every tag
 // and length (of compressed records, too, in memory that is given back), count. Everything that a topic may
 // restrict further is left to the partition. Any thread.
-Result<PreparedBatch> PrepareBatch(RecordBuffer records, const BatchClaims& claims, Decompressor& decompressor);
+Result<PreparedBatch> PrepareBatch(RecordBuffer records, const BatchClaims& claims);
 
 // The same records, compressed. A batch stays as it is when it has a codec already, or would not become smaller.
-PreparedBatch CompressBatch(PreparedBatch batch, Codec codec, Compressor& compressor);
+PreparedBatch CompressBatch(PreparedBatch batch, Codec codec);
 
 }  // namespace flotilla::partition

@@ -1,16 +1,9 @@
 // Compression of a batch's records. The broker decompresses to check what a producer sent, and for readers that accept no codec. It
 // compresses for topics that ask for it.
-//
-//   Decompressor decompressor;                                          // one per thread
-//   std::string out(uncompressed_bytes, '\0');
-//   Status s = decompressor.Decompress(Codec::kZstd, compressed, out.data(), out.size());
-//
-// Memory is bounded by what the caller gives: a bomb ends at the first byte that does not fit.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
-#include <memory>
 #include <string>
 #include <string_view>
 
@@ -44,34 +37,10 @@ class CodecSet {
   uint32_t bits_ = 0;
 };
 
-// Keeps the codecs' working memory between calls (some 200 KiB when used). Not thread-safe.
-class Decompressor {
- public:
-  Decompressor();
-  ~Decompressor();
-
-  // Fills [out, out + bytes) with what `input`, one frame, decompresses to. CORRUPT_RECORDS: it is no frame,
-  // it is damaged, it needs a dictionary, something follows it, or its content is not of `bytes` bytes.
-  // `codec` is not kNone.
-  Status Decompress(Codec codec, std::string_view input, char* out, size_t bytes);
-
- private:
-  struct Contexts;
-  std::unique_ptr<Contexts> contexts_;
-};
-
-// Keeps zstd's working memory between calls. Not thread-safe.
-class Compressor {
- public:
-  Compressor();
-  ~Compressor();
-
-  // One frame with `input` in it. `codec` is not kNone.
-  std::string Compress(Codec codec, std::string_view input);
-
- private:
-  struct ZstdContext;
-  std::unique_ptr<ZstdContext> zstd_;  // made when it is first needed
-};
+// Fills [out, out + bytes) with the content of one frame. CORRUPT_RECORDS: it is no frame, it is damaged, it needs a dictionary,
+// something follows it, or its content is not of `bytes` bytes. `codec` is not kNone.
+Status DecompressFrame(Codec codec, std::string_view frame, char* out, size_t bytes);
+// `codec` is not kNone.
+std::string CompressFrame(Codec codec, std::string_view input);
 
 }  // namespace flotilla::partition

@@ -75,7 +75,7 @@ Result<Bytes> Plain(const Bytes& stored, Codec codec, size_t bytes) {
   if (codec == Codec::kNone) return stored;
   if (bytes > limits::kUncompressedBytesMax + kCompactedRunBytes) return Corrupt("they would grow to " + std::to_string(bytes) + " bytes");
   RecordBuffer plain(bytes);
-  const Status status = Decompressor().Decompress(codec, stored.view(), plain.data(), plain.size());
+  const Status status = DecompressFrame(codec, stored.view(), plain.data(), plain.size());
   if (!status.ok()) return Corrupt(std::string(status.message()));
   return plain.AsBytes();
 }
@@ -181,7 +181,7 @@ void CompactedWriter::EndRun() {
 
 Bytes CompactedWriter::Finish(const CompactedHeader& header) && {
   EndRun();
-  const std::string frame = header.rows_stay && header.codec != Codec::kNone ? Compressor().Compress(header.codec, runs_) : "";
+  const std::string frame = header.rows_stay && header.codec != Codec::kNone ? CompressFrame(header.codec, runs_) : "";
   const bool compressed = !frame.empty() && frame.size() < runs_.size();
   const std::string& stored = compressed ? frame : runs_;
   std::string out;

@@ -41,8 +41,7 @@ Result<FetchedBatch> OpenBatch::Part(const FetchedBatch& batch, uint32_t first, 
   return part;
 }
 
-Result<OpenBatch> OpenBatches::Open(const std::string& partition, const FetchedBatch& batch, Decompressor& decompressor,
-                                    MonotonicTime now) {
+Result<OpenBatch> OpenBatches::Open(const std::string& partition, const FetchedBatch& batch, MonotonicTime now) {
   const Name name{
       .partition = partition, .base_offset = batch.base_offset, .leader_epoch = batch.leader_epoch, .crc32c = batch.header.crc32c};
   const bool compressed = batch.header.codec != Codec::kNone;
@@ -58,7 +57,7 @@ Result<OpenBatch> OpenBatches::Open(const std::string& partition, const FetchedB
     }
   }
   FetchedBatch plain = batch;
-  FLOTILLA_RETURN_IF_ERROR(DecompressBatch(&plain, decompressor));
+  FLOTILLA_RETURN_IF_ERROR(DecompressBatch(&plain));
   const OpenBatch opened(plain.records, compressed);
   OpenBatch cached = opened;
   if (!compressed) cached.records_ = {};

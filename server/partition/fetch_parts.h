@@ -1,7 +1,7 @@
 // Splits batches for consumers that cannot receive them whole. A batch is split at record boundaries, and each part is a valid batch.
 //
 //   OpenBatches open(64 * kMiB);                                                       // one per node
-//   Result<OpenBatch> opened = open.Open("orders/2", batch, decompressor, now);
+//   Result<OpenBatch> opened = open.Open("orders/2", batch, now);
 //   Result<FetchedBatch> part = opened->Part(batch, 17, opened->Fit(17, 1000).records);  // from its record 17 on, up to 1,000 bytes
 //
 // A reader fetches one part after the other and opens the batch each time. A bounded cache of opened batches makes that cost little more
@@ -52,8 +52,7 @@ class OpenBatches {
   explicit OpenBatches(size_t bytes_max) : bytes_max_(bytes_max) {}
 
   // `partition` is any string that identifies the partition. DATA_LOSS, as DecompressBatch.
-  Result<OpenBatch> Open(const std::string& partition, const FetchedBatch& batch, Decompressor& decompressor, MonotonicTime now)
-      FLOTILLA_EXCLUDES(mutex_);
+  Result<OpenBatch> Open(const std::string& partition, const FetchedBatch& batch, MonotonicTime now) FLOTILLA_EXCLUDES(mutex_);
   // Evicts the batches that were last used before `since`.
   void Expire(MonotonicTime since) FLOTILLA_EXCLUDES(mutex_);
   // The memory that the cache holds.

@@ -26,7 +26,7 @@ Result<FetchedBatch> FetchedBatchOf(const storage::Entry& entry) {
 
 }  // namespace
 
-Status DecompressBatch(FetchedBatch* batch, Decompressor& decompressor) {
+Status DecompressBatch(FetchedBatch* batch) {
   if (batch->header.codec == Codec::kNone) return {};
   const size_t bytes = batch->header.uncompressed_bytes;
   if (bytes > limits::kUncompressedBytesMax) {
@@ -34,7 +34,7 @@ Status DecompressBatch(FetchedBatch* batch, Decompressor& decompressor) {
                                          std::to_string(limits::kUncompressedBytesMax));
   }
   std::shared_ptr<char[]> memory = std::make_shared_for_overwrite<char[]>(bytes);
-  const Status status = decompressor.Decompress(batch->header.codec, batch->records.view(), memory.get(), bytes);
+  const Status status = DecompressFrame(batch->header.codec, batch->records.view(), memory.get(), bytes);
   if (!status.ok()) {
     return Status(Reason::kDataLoss,
                   "the batch at offset " + std::to_string(batch->base_offset.value()) + ": " + std::string(status.message()));

@@ -24,7 +24,7 @@ struct FetchedBatch {
 
 // For a reader that does not accept the batch's codec: replaces the records by what they decompress to. Any
 // thread. DATA_LOSS if they do not, which was checked when they were appended.
-Status DecompressBatch(FetchedBatch* batch, Decompressor& decompressor);
+Status DecompressBatch(FetchedBatch* batch);
 
 struct SelectionRule {
   // Batches with a record in [from, end). `end` is a batch boundary.

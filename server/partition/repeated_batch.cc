@@ -19,7 +19,7 @@ std::optional<Bytes> PlainRecords(const storage::Entry& entry, const BatchHeader
   if (header.codec == Codec::kNone) return RecordsOf(entry.payload);
   if (header.uncompressed_bytes > kBatchRecordsBytesMax) return std::nullopt;
   std::string plain(header.uncompressed_bytes, '\0');
-  if (!Decompressor().Decompress(header.codec, RecordsOf(entry.payload).view(), plain.data(), plain.size()).ok()) return std::nullopt;
+  if (!DecompressFrame(header.codec, RecordsOf(entry.payload).view(), plain.data(), plain.size()).ok()) return std::nullopt;
   return Bytes(std::move(plain));
 }
 

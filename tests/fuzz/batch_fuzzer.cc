@@ -21,14 +21,14 @@ void Header(std::string_view input) {
 }
 
 // The first three bytes are what a sender claims: codec and size.
-void Prepare(std::string_view input, Decompressor& decompressor) {
+void Prepare(std::string_view input) {
   if (input.size() < 3) return;
   const auto byte = [&](size_t at) { return static_cast<uint8_t>(input[at]); };
   const auto codec = static_cast<Codec>(1 + byte(0) % 3);
   const uint32_t bytes = codec == Codec::kNone ? 0 : byte(1) << 8 | byte(2);
-  const Result<PreparedBatch> batch = PrepareBatch(
-      RecordBuffer::CopyOf(input.substr(3)),
-      {.codec = codec, .crc32c = {}, .record_count = codec == Codec::kNone ? 0u : 1u, .uncompressed_bytes = bytes}, decompressor);
+  const Result<PreparedBatch> batch =
+      PrepareBatch(RecordBuffer::CopyOf(input.substr(3)),
+                   {.codec = codec, .crc32c = {}, .record_count = codec == Codec::kNone ? 0u : 1u, .uncompressed_bytes = bytes});
   if (batch.ok()) CHECK_GT(batch->summary.records, 0u);
 }
 
@@ -44,8 +44,7 @@ void State(std::string_view input) {
 }  // namespace
 
 FLOTILLA_FUZZ(input) {
-  static Decompressor decompressor;
   Header(input);
-  Prepare(input, decompressor);
+  Prepare(input);
   State(input);
 }

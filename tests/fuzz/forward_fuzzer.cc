@@ -11,14 +11,9 @@ using namespace flotilla::rpc;
 
 namespace {
 
-partition::Decompressor& ThisThreads() {
-  static partition::Decompressor decompressor;
-  return decompressor;
-}
-
 Result<DecodedForward> DecodeInSlices(std::string_view input) {
   google::protobuf::io::ArrayInputStream pieces(input.data(), static_cast<int>(input.size()), 5);
-  return DecodeForwardRequest(pieces, input.size(), ThisThreads());
+  return DecodeForwardRequest(pieces, input.size());
 }
 
 void Request(std::string_view input) {

@@ -14,7 +14,8 @@ target_link_libraries(flotilla_shared_protos PUBLIC protobuf::libprotobuf gRPC::
 
 find_package(OpenSSL REQUIRED)
 add_library(flotilla_shared_client SHARED $<TARGET_OBJECTS:flotilla_client> $<TARGET_OBJECTS:flotilla_base> $<TARGET_OBJECTS:flotilla_tls>
-                                          $<TARGET_OBJECTS:flotilla_methods> $<TARGET_OBJECTS:flotilla_partitioner>)
+                                          $<TARGET_OBJECTS:flotilla_methods> $<TARGET_OBJECTS:flotilla_partitioner>
+                                          $<TARGET_OBJECTS:flotilla_compression>)
 target_include_directories(flotilla_shared_client INTERFACE $<BUILD_INTERFACE:${PROJECT_SOURCE_DIR}>)
 target_compile_features(flotilla_shared_client INTERFACE cxx_std_20)
 target_link_libraries(flotilla_shared_client PUBLIC flotilla_shared_protos glog::glog PRIVATE OpenSSL::Crypto ${FLOTILLA_LZ4} ${FLOTILLA_ZSTD})

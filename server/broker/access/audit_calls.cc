@@ -82,7 +82,7 @@ class AuditCalls final : public CallService, private ReadSink {
   Result<Records> RecordsOf(partition::FetchResult* read) {
     Records records;
     for (partition::FetchedBatch& batch : read->batches) {
-      if (batch.header.codec != partition::Codec::kNone) FLOTILLA_RETURN_IF_ERROR(partition::DecompressBatch(&batch, decompressor_));
+      if (batch.header.codec != partition::Codec::kNone) FLOTILLA_RETURN_IF_ERROR(partition::DecompressBatch(&batch));
       v1::RecordSet set;
       if (!set.ParseFromArray(batch.records.view().data(), static_cast<int>(batch.records.size()))) {
         return Status(Reason::kDataLoss, "the audit log does not decode at offset " + std::to_string(batch.base_offset.value()));
@@ -194,7 +194,6 @@ class AuditCalls final : public CallService, private ReadSink {
   }
 
   const MemberContext member_;
-  partition::Decompressor decompressor_;
   // By call.
   std::map<uint64_t, size_t> page_sizes_;
   std::map<uint64_t, ReversePage> reverse_pages_;

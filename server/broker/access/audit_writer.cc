@@ -95,8 +95,7 @@ class Writer final : public AuditWriter, private AttemptSink {
 
   void Write(const metadata::Topic& topic) {
     const Batch& next = batches_.front();
-    Result<partition::PreparedBatch> batch =
-        partition::PrepareBatch(partition::RecordBuffer::CopyOf(next.records.SerializeAsString()), {}, decompressor_);
+    Result<partition::PreparedBatch> batch = partition::PrepareBatch(partition::RecordBuffer::CopyOf(next.records.SerializeAsString()), {});
     if (!batch.ok()) return Failed(batch.status());
     attempt_ = member_.dispatcher.Start({.partition = {.topic = topic.id, .partition = next.partition},
                                          .group = topic.partitions.at(next.partition)->group,
@@ -120,7 +119,6 @@ class Writer final : public AuditWriter, private AttemptSink {
 
   const AccessContext context_;
   const MemberContext member_;
-  partition::Decompressor decompressor_;
   std::deque<Batch> batches_;
   uint64_t attempt_ = 0;
   raft::Tick usage_at_;

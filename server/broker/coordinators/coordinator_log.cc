@@ -50,8 +50,7 @@ void CoordinatorLog::Read(std::optional<Offset> from, std::function<void(const R
 }
 
 Status CoordinatorLog::Append(const v1::RecordSet& records, Offset expected, Then then) {
-  Result<partition::PreparedBatch> batch =
-      partition::PrepareBatch(partition::RecordBuffer::CopyOf(records.SerializeAsString()), {}, decompressor_);
+  Result<partition::PreparedBatch> batch = partition::PrepareBatch(partition::RecordBuffer::CopyOf(records.SerializeAsString()), {});
   if (!batch.ok()) return batch.status();
   Start(ForwardAppend{.batch = *std::move(batch),
                       .producer = {},

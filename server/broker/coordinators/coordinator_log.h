@@ -37,7 +37,6 @@ class CoordinatorLog final : public coordinator::Log, private AttemptSink, priva
   LeadershipChecks& leadership_;
   const metadata::PartitionKey partition_;
   const GroupId group_;
-  partition::Decompressor decompressor_;
   uint64_t ticket_ = 0;  // of the attempt in flight
   uint64_t token_ = 0;   // answers with other tokens are stale
   OnAnswer on_answer_;

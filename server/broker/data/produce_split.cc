@@ -155,7 +155,7 @@ Compression CompressionOf(const metadata::Topic& topic, const metadata::Image& i
 // --- Topics that keep the newest record of each key
 
 // Its keys have to be checked, and the topic says how it is stored.
-Result<PreparedBatch> WithoutCodec(PreparedBatch batch, partition::Decompressor& decompressor) {
+Result<PreparedBatch> WithoutCodec(PreparedBatch batch) {
   if (batch.codec == partition::Codec::kNone) return batch;
   if (batch.uncompressed_bytes > partition::kBatchRecordsBytesMax) {
     return Status(Reason::kLimitExceeded, "a batch of " + std::to_string(batch.uncompressed_bytes) +
@@ -165,8 +165,8 @@ Result<PreparedBatch> WithoutCodec(PreparedBatch batch, partition::Decompressor&
         .With("limit", partition::kBatchRecordsBytesMax);
   }
   RecordBuffer plain(batch.uncompressed_bytes);
-  FLOTILLA_RETURN_IF_ERROR(decompressor.Decompress(batch.codec, batch.records.view(), plain.data(), plain.size()));
-  return partition::PrepareBatch(std::move(plain), {}, decompressor);
+  FLOTILLA_RETURN_IF_ERROR(partition::DecompressFrame(batch.codec, batch.records.view(), plain.data(), plain.size()));
+  return partition::PrepareBatch(std::move(plain), {});
 }
 
 // Each record has a key. Unless key placement is free, the key must hash to this partition, so that it has one newest record.
@@ -241,7 +241,7 @@ Result<partition::CopyAppend> CopyAppendOf(const RawCopyAppend& raw) {
 }
 
 // The records are validated, and otherwise stay as they are.
-Result<PreparedBatch> PrepareCopiedBatch(RawItem item, partition::Decompressor& decompressor) {
+Result<PreparedBatch> PrepareCopiedBatch(RawItem item) {
   if (item.expected_next_offset || item.expected_key_offset || item.expected_key_absent) {
     return Invalid("copy", "an append to a copy has another condition; leave it out");
   }
@@ -253,7 +253,7 @@ Result<PreparedBatch> PrepareCopiedBatch(RawItem item, partition::Decompressor& 
   const Result<partition::Codec> codec = CodecOfContent(batch);
   if (!codec.ok()) return codec.status();
   const partition::BatchClaims claims = ClaimsOf(batch, *codec);
-  return partition::PrepareBatch(*std::move(batch.content), claims, decompressor);
+  return partition::PrepareBatch(*std::move(batch.content), claims);
 }
 
 }  // namespace
@@ -323,7 +323,7 @@ ProduceItem ProduceSplitter::SplitItem(RawItem item, const Target& target) {
     if (part.copy || part.batch.records.size() > target.compression.batch_bytes_max) continue;
     // The leader looks into these before it takes them: for the condition, and because deletions may use a full disk's reserve.
     if (part.key_condition || (metadata::IsCompacted(target.topic) && partition::OnlyDeletes(part.batch.records.view()))) continue;
-    part.batch = partition::CompressBatch(std::move(part.batch), target.compression.codec, compressor_);
+    part.batch = partition::CompressBatch(std::move(part.batch), target.compression.codec);
   }
   for (ProducePart& part : split.parts) part.batch.kafka_size_bytes = static_cast<uint32_t>(kafka_size_bytes);
   return split;
@@ -348,13 +348,13 @@ Result<std::vector<ProducePart>> ProduceSplitter::Parts(RawItem item, const Targ
                    "so send the number from InitProducer");
   }
   const partition::BatchClaims claims = ClaimsOf(*item.batch, *codec);
-  Result<PreparedBatch> batch = partition::PrepareBatch(*std::move(item.batch->content), claims, decompressor_);
+  Result<PreparedBatch> batch = partition::PrepareBatch(*std::move(item.batch->content), claims);
   if (!batch.ok()) return batch.status();
   const std::optional<partition::KeyCondition> condition = KeyConditionOf(item);
   if (condition) FLOTILLA_RETURN_IF_ERROR(CheckKeyCondition(item, batch->summary.records, target.topic));
   const bool keyed = metadata::IsCompacted(target.topic);
   if (keyed) {
-    batch = WithoutCodec(*std::move(batch), decompressor_);
+    batch = WithoutCodec(*std::move(batch));
     if (!batch.ok()) return batch.status();
   }
   if (!item.partition) {
@@ -385,7 +385,7 @@ Result<std::vector<ProducePart>> ProduceSplitter::CopyParts(RawItem item, const 
   FLOTILLA_RETURN_IF_ERROR(CheckItemPartition(number, target.topic));
   const Result<partition::CopyAppend> copy = CopyAppendOf(raw);
   if (!copy.ok()) return copy.status();
-  Result<PreparedBatch> batch = PrepareCopiedBatch(std::move(item), decompressor_);
+  Result<PreparedBatch> batch = PrepareCopiedBatch(std::move(item));
   if (!batch.ok()) return batch.status();
   FLOTILLA_RETURN_IF_ERROR(partition::ValidateCopyAppend(*copy, batch->summary.records));
   // The image is current if the append's epoch is newer (NamesWhatIsNotThere), so no leader should wait for that epoch.
@@ -434,7 +434,7 @@ Result<std::vector<ProducePart>> ProduceSplitter::ByKey(const RawItem& item, Pre
     to.filled += record.size();
   }
   for (auto& [partition, filling] : fillings) {
-    Result<PreparedBatch> part = partition::PrepareBatch(std::move(filling.records), {}, decompressor_);
+    Result<PreparedBatch> part = partition::PrepareBatch(std::move(filling.records), {});
     if (!part.ok()) return part.status();
     parts.push_back({.partition = partition, .batch = *std::move(part), .producer = producer});
   }

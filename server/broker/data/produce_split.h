@@ -40,8 +40,6 @@ class ProduceSplitter {
   Result<std::vector<ProducePart>> CopyParts(RawItem item, const RawCopyAppend& raw, const Target& target);
   Result<std::vector<ProducePart>> ByKey(const RawItem& item, partition::PreparedBatch batch, const Target& target);
 
-  partition::Decompressor decompressor_;
-  partition::Compressor compressor_;
   Random random_;
 };
 

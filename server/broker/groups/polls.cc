@@ -380,7 +380,6 @@ void Polls::Compose(PendingCall call, FetchAnswer answer) {
   });
   const size_t records_max = RecordsWanted(*poll.request);
   workers_.Post([this, call, sources = std::move(sources), records_max, bytes_max = AnswerBytes(*poll.request)]() mutable {
-    thread_local partition::Decompressor decompressor;
     Composed composed;
     PolledRecords records(records_max, bytes_max);
     for (Source& source : sources) {
@@ -390,7 +389,7 @@ void Polls::Compose(PendingCall call, FetchAnswer answer) {
       Offset next = source.next;
       PolledRecords::TooLarge too_large;
       for (partition::FetchedBatch& batch : source.batches) {
-        if (batch.header.codec != partition::Codec::kNone && !partition::DecompressBatch(&batch, decompressor).ok()) break;
+        if (batch.header.codec != partition::Codec::kNone && !partition::DecompressBatch(&batch).ok()) break;
         const RecordSource from{.topic = source.topic,
                                 .partition = source.id.partition,
                                 .lost_deliveries = source.suspected_poison ? source.lost_deliveries : 0};

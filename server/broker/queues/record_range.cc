@@ -163,10 +163,9 @@ size_t UncompressedBytes(const std::vector<partition::FetchedBatch>& batches) {
 }
 
 Result<RecordRange> IndexBatches(RecordRange range, std::vector<partition::FetchedBatch> batches) {
-  thread_local partition::Decompressor decompressor;
   if (!batches.empty() && !range.dead_letters) range.first = std::min(range.first, batches.front().base_offset);
   for (partition::FetchedBatch& batch : batches) {
-    if (batch.header.codec != partition::Codec::kNone) FLOTILLA_RETURN_IF_ERROR(partition::DecompressBatch(&batch, decompressor));
+    if (batch.header.codec != partition::Codec::kNone) FLOTILLA_RETURN_IF_ERROR(partition::DecompressBatch(&batch));
     const Offset next = IndexBatch(batch, &range);
     if (range.memory_bytes + range.records.size() * sizeof(IndexedRecord) < kRangeBytesMax) continue;
     range.end = next;

@@ -1,8 +1,7 @@
 # Work queues as values and rules: no gRPC, no log, no clock of its own.
-find_library(FLOTILLA_ZSTD zstd REQUIRED) # libzstd-dev
 flotilla_library(
   flotilla_queues
   SOURCES dead_letter.cc job_table.cc queue.cc queue_export.cc queue_rows.cc queue_table.cc receipt.cc record_facts.cc settings.cc
   HEADERS light
   PUBLIC flotilla_coordinator flotilla_metadata flotilla_refusal flotilla_messages absl::btree
-  PRIVATE absl::time ${FLOTILLA_ZSTD})
+  PRIVATE flotilla_compression absl::time)

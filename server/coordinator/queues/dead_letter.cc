@@ -2,16 +2,15 @@
 
 #include <google/protobuf/io/coded_stream.h>
 #include <google/protobuf/wire_format_lite.h>
-#include <zstd.h>
 
 #include <array>
 #include <charconv>
-#include <memory>
 #include <utility>
 
 #include "server/coordinator/queues/limits.h"
 #include "server/errors/refusal.h"
 #include "server/partition/limits.h"
+#include "storage/base/compression.h"
 
 namespace flotilla::queues {
 namespace {
@@ -57,19 +56,6 @@ std::optional<v1::Record> PlainLetter(const DeadLetter& letter, std::string_view
   return plain;
 }
 
-std::optional<std::string> CompressRecord(std::string_view serialized, int level) {
-  const std::unique_ptr<ZSTD_CCtx, decltype(&ZSTD_freeCCtx)> context(ZSTD_createCCtx(), ZSTD_freeCCtx);
-  if (context == nullptr) return std::nullopt;
-  ZSTD_CCtx_setParameter(context.get(), ZSTD_c_compressionLevel, level);
-  ZSTD_CCtx_setParameter(context.get(), ZSTD_c_windowLog, kWrapWindowLog);
-  ZSTD_CCtx_setParameter(context.get(), ZSTD_c_enableLongDistanceMatching, level == kWrapLevels.back() ? 1 : 0);
-  std::string frame(ZSTD_compressBound(serialized.size()), '\0');
-  const size_t size = ZSTD_compress2(context.get(), frame.data(), frame.size(), serialized.data(), serialized.size());
-  if (ZSTD_isError(size) != 0) return std::nullopt;
-  frame.resize(size);
-  return frame;
-}
-
 // Anyone who may write to the topic can forge a letter, and millions of empty headers would take a gigabyte to parse.
 bool HasFewFields(std::string_view record) {
   google::protobuf::io::CodedInputStream in(reinterpret_cast<const uint8_t*>(record.data()), static_cast<int>(record.size()));
@@ -82,11 +68,10 @@ bool HasFewFields(std::string_view record) {
 }
 
 std::optional<v1::Record> DecompressRecord(std::string_view frame) {
-  // The values for "unknown" and "not a frame" are above the limit too.
-  const auto size = ZSTD_getFrameContentSize(frame.data(), frame.size());
-  if (size > partition::limits::kRecordBytesMax) return std::nullopt;
-  std::string serialized(size, '\0');
-  if (ZSTD_decompress(serialized.data(), serialized.size(), frame.data(), frame.size()) != size) return std::nullopt;
+  const std::optional<uint64_t> size = compression::ZstdContentSize(frame);
+  if (!size || *size > partition::limits::kRecordBytesMax) return std::nullopt;
+  std::string serialized(*size, '\0');
+  if (!compression::DecompressZstd(frame, serialized.data(), serialized.size()).ok()) return std::nullopt;
   v1::Record record;
   if (!HasFewFields(serialized) || !record.ParseFromString(serialized)) return std::nullopt;
   return record;
@@ -116,7 +101,7 @@ Result<v1::Record> EncodeDeadLetter(const DeadLetter& letter, size_t bytes_max) 
   const std::string serialized = letter.record.SerializeAsString();
   std::optional<std::string> frame;
   for (const int level : kWrapLevels) {
-    frame = CompressRecord(serialized, level);
+    frame = compression::CompressZstdInWindow(serialized, level, kWrapWindowLog, level == kWrapLevels.back());
     if (!frame) return Status(Reason::kOverloaded, "there is not enough memory to compress a dead letter");
     if (v1::Record wrapped = WrappedLetter(letter, *frame, true); wrapped.ByteSizeLong() <= bytes_max) return wrapped;
   }

@@ -190,15 +190,12 @@ class RecordStreamCall : public EventStreamCall {
   }
   // One message of batches may be many: they grow when they are decompressed, and large ones come in parts.
   Result<std::optional<grpc::ByteBuffer>> EncodeBatches(broker::FetchedPartition fetched) {
-    thread_local partition::Decompressor decompressor;
     constexpr size_t kNoLimit = ~size_t{0};
     broker::FetchedPartition rest;
     rest.next_offset = fetched.next_offset;
     rest.caught_up = fetched.caught_up;
     FetchBudget room(reader_, {.bytes = broker::limits::kStreamMessageBytes, .alone = kNoLimit, .frame = FrameBytes(fetched)},
-                     {.open = edge_.open_batches, .decompressor = decompressor, .clock = edge_.clock, .take_memory = [this](size_t bytes) {
-                        return TakeMemory(bytes);
-                      }});
+                     {.open = edge_.open_batches, .clock = edge_.clock, .take_memory = [this](size_t bytes) { return TakeMemory(bytes); }});
     Result<FetchBudget::Left> left = room.Fill(kNoLimit, &fetched);
     if (!left.ok()) return left.status();
     // The broker goes on behind these batches: what is missing of them must not be passed over.

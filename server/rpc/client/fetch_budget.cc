@@ -77,7 +77,7 @@ Result<bool> FetchBudget::TakeWhole(const partition::FetchedBatch& batch, Cursor
   partition::FetchedBatch taken = batch;
   if (!reader_.codecs.Has(batch.header.codec)) {
     FLOTILLA_RETURN_IF_ERROR(tools_.take_memory(batch.header.uncompressed_bytes));
-    cursor->refused = partition::DecompressBatch(&taken, tools_.decompressor);
+    cursor->refused = partition::DecompressBatch(&taken);
     if (!cursor->refused.ok()) return false;
   }
   Put(std::move(taken), cursor);
@@ -85,7 +85,7 @@ Result<bool> FetchBudget::TakeWhole(const partition::FetchedBatch& batch, Cursor
 }
 
 Result<bool> FetchBudget::TakePart(const partition::FetchedBatch& batch, Cursor* cursor) {
-  const Result<partition::OpenBatch> opened = tools_.open.Open(cursor->name, batch, tools_.decompressor, tools_.clock.Now());
+  const Result<partition::OpenBatch> opened = tools_.open.Open(cursor->name, batch, tools_.clock.Now());
   if (!opened.ok()) {
     cursor->refused = opened.status();
     return false;

@@ -44,7 +44,6 @@ class FetchBudget {
   // References outlive this.
   struct Tools {
     partition::OpenBatches& open;
-    partition::Decompressor& decompressor;
     const Clock& clock;
     // Reserves memory for decompressed records until the client has read the response. OVERLOADED.
     std::function<Status(size_t)> take_memory;

@@ -305,10 +305,9 @@ class FetchCall final : public UnaryCall {
   }
   void Abandon() override { edge_.api.Cancel(ticket_); }
   Result<grpc::ByteBuffer> Encode() override {
-    thread_local partition::Decompressor decompressor;
     if (!answer_->ok()) return answer_->status();
     broker::FetchAnswer& answer = **answer_;
-    FLOTILLA_RETURN_IF_ERROR(FillMessage(&answer, decompressor));
+    FLOTILLA_RETURN_IF_ERROR(FillMessage(&answer));
     for (Denied& denied : denied_) {  // by ascending position, so each is right when it is put in
       answer.partitions.insert(answer.partitions.begin() + denied.position, std::move(denied.answer));
     }
@@ -316,7 +315,7 @@ class FetchCall final : public UnaryCall {
   }
 
   // What of the answer the client asked for and can receive.
-  Status FillMessage(broker::FetchAnswer* answer, partition::Decompressor& decompressor) {
+  Status FillMessage(broker::FetchAnswer* answer) {
     size_t frame = FrameBytes(*answer);
     for (const Denied& denied : denied_) frame += FrameBytes(denied.answer);
     if (reader_.receive_bytes_max != 0 && frame > reader_.receive_bytes_max) {
@@ -328,9 +327,7 @@ class FetchCall final : public UnaryCall {
           .With("value", frame);
     }
     FetchBudget room(reader_, {.bytes = max_bytes_, .alone = max_bytes_, .frame = frame},
-                     {.open = edge_.open_batches, .decompressor = decompressor, .clock = edge_.clock, .take_memory = [this](size_t bytes) {
-                        return TakeRoom(bytes);
-                      }});
+                     {.open = edge_.open_batches, .clock = edge_.clock, .take_memory = [this](size_t bytes) { return TakeRoom(bytes); }});
     for (int i = 0; i < static_cast<int>(answer->partitions.size()); ++i) {
       broker::FetchedPartition& fetched = answer->partitions[static_cast<size_t>(i)];
       const int32_t wanted = i < request_.partitions_size() ? request_.partitions(i).max_bytes() : 0;

@@ -25,10 +25,8 @@ struct DecodedForward {
   // Its batch is not what it should be: what to answer to request.id.
   Status refusal;
 };
-// `bytes` bytes of `pieces`. CORRUPT_MESSAGE says at which byte and field, and what is wrong. `decompressor`
-// is this thread's.
-Result<DecodedForward> DecodeForwardRequest(google::protobuf::io::ZeroCopyInputStream& pieces, size_t bytes,
-                                            partition::Decompressor& decompressor);
+// `bytes` bytes of `pieces`. CORRUPT_MESSAGE says at which byte and field, and what is wrong.
+Result<DecodedForward> DecodeForwardRequest(google::protobuf::io::ZeroCopyInputStream& pieces, size_t bytes);
 
 // A FetchResult is the answer of a read or of a lookup: the two travel as different messages.
 enum class Asked : uint8_t { kOther, kLocate };

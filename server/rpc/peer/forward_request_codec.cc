@@ -381,7 +381,7 @@ void ReadFields(WireReader& in, IncomingPart* part) {
 
 const char* const kRequestName = "forwarded call";
 
-Result<ForwardAppend> Prepare(IncomingAppend append, partition::Decompressor& decompressor) {
+Result<ForwardAppend> Prepare(IncomingAppend append) {
   FLOTILLA_RETURN_IF_ERROR(append.refusal);
   FLOTILLA_RETURN_IF_ERROR(append.batch.refusal);
   const Result<Codec> codec = append.batch.codec == 0 ? Codec::kNone : partition::CodecOf(append.batch.codec);
@@ -390,8 +390,7 @@ Result<ForwardAppend> Prepare(IncomingAppend append, partition::Decompressor& de
   const bool without_batch = append.copy && !append.batch.records;
   if (!append.batch.records) append.batch.records.emplace(0);
   Result<partition::PreparedBatch> batch =
-      without_batch ? partition::EmptyBatch()
-                    : partition::PrepareBatch(*std::move(append.batch.records), append.batch.claims, decompressor);
+      without_batch ? partition::EmptyBatch() : partition::PrepareBatch(*std::move(append.batch.records), append.batch.claims);
   if (!batch.ok()) return batch.status();
   batch->kafka_size_bytes = append.batch.kafka_size_bytes;
   return ForwardAppend{.batch = *std::move(batch),
@@ -410,10 +409,9 @@ Result<ForwardAppend> Prepare(IncomingAppend append, partition::Decompressor& de
 // What the parts of an operation become; those that need no checking are what they were read as.
 struct Finish {
   DecodedForward& decoded;
-  partition::Decompressor& decompressor;
   void operator()(std::monostate) const {}
   void operator()(IncomingAppend append) const {
-    Result<ForwardAppend> prepared = Prepare(std::move(append), decompressor);
+    Result<ForwardAppend> prepared = Prepare(std::move(append));
     if (!prepared.ok()) {
       decoded.refusal = prepared.status();
       return;
@@ -430,8 +428,7 @@ struct Finish {
 
 EncodedMessage EncodeForwardRequest(const ForwardRequest& request) { return Encode(request); }
 
-Result<DecodedForward> DecodeForwardRequest(google::protobuf::io::ZeroCopyInputStream& pieces, size_t bytes,
-                                            partition::Decompressor& decompressor) {
+Result<DecodedForward> DecodeForwardRequest(google::protobuf::io::ZeroCopyInputStream& pieces, size_t bytes) {
   FLOTILLA_RETURN_IF_ERROR(CheckSize(kRequestName, bytes));
   WireReader in(kRequestName, pieces, bytes);
   IncomingPart part;
@@ -452,7 +449,7 @@ Result<DecodedForward> DecodeForwardRequest(google::protobuf::io::ZeroCopyInputS
                                      .partition = part.partition,
                                      .operation = ForwardCancel{}},
                          .refusal = {}};
-  std::visit(Finish{decoded, decompressor}, std::move(part.operation));
+  std::visit(Finish{decoded}, std::move(part.operation));
   return decoded;
 }
 

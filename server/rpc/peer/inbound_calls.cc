@@ -109,13 +109,12 @@ void ForwardReceiver::OnBegin() {
 }
 
 void ForwardReceiver::OnMessage(const grpc::ByteBuffer& message) {
-  thread_local partition::Decompressor decompressor;
   grpc::ByteBuffer buffer = message;  // shares the memory; the reader wants one it may change
   const size_t bytes = buffer.Length();
   Result<DecodedForward> part = [&] {
     const Unwatched reading;
     grpc::ProtoBufferReader pieces(&buffer);
-    return DecodeForwardRequest(pieces, bytes, decompressor);
+    return DecodeForwardRequest(pieces, bytes);
   }();
   if (!part.ok()) return End(part.status());
   const NodeId us{api_.Identity().node_id()};

@@ -50,9 +50,8 @@ void FillBatch(const v1::RecordSet& records, v1::Codec codec, v1::RecordBatch* b
 std::optional<v1::RecordSet> RecordsIn(const partition::BatchHeader& header, std::string_view stored) {
   std::string plain(stored);
   if (header.codec != partition::Codec::kNone) {
-    static partition::Decompressor decompressor;  // one thread
     plain.assign(header.uncompressed_bytes, '\0');
-    if (!decompressor.Decompress(header.codec, stored, plain.data(), plain.size()).ok()) return std::nullopt;
+    if (!partition::DecompressFrame(header.codec, stored, plain.data(), plain.size()).ok()) return std::nullopt;
   }
   v1::RecordSet set;
   if (!set.ParseFromString(plain)) return std::nullopt;

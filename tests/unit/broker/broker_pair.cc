@@ -123,14 +123,13 @@ void BrokerPair::Produce(const std::string& topic, uint32_t partition, const v1:
     std::optional<v1::ProduceResponse> response;
     void OnProduced(uint64_t /*token*/, v1::ProduceResponse produced) override { response = std::move(produced); }
   };
-  partition::Decompressor decompressor;
   std::string bytes = records.SerializeAsString();
   partition::BatchClaims claims{.codec = codec, .record_count = static_cast<uint32_t>(records.records_size())};
   if (codec != partition::Codec::kNone) {
     claims.uncompressed_bytes = static_cast<uint32_t>(bytes.size());
-    bytes = partition::Compressor().Compress(codec, bytes);
+    bytes = partition::CompressFrame(codec, bytes);
   }
-  partition::PreparedBatch batch = *partition::PrepareBatch(partition::RecordBuffer::CopyOf(bytes), claims, decompressor);
+  partition::PreparedBatch batch = *partition::PrepareBatch(partition::RecordBuffer::CopyOf(bytes), claims);
   Broker& first = node(NodeId{1});
   ProduceCommand command;
   command.topic.set_name(topic);

@@ -57,7 +57,7 @@ class FetchBudgetTest : public testing::Test {
     size_t message_bytes = 0;
   };
   FetchBudget::Tools Tools() {
-    return {.open = open_, .decompressor = decompressor_, .clock = clock_, .take_memory = [this](size_t bytes) {
+    return {.open = open_, .clock = clock_, .take_memory = [this](size_t bytes) {
               memory_ += bytes;
               return memory_ <= memory_max_ ? Status() : Status(Reason::kOverloaded, "no memory");
             }};
@@ -101,7 +101,6 @@ class FetchBudgetTest : public testing::Test {
 
   Reader reader_;
   SystemClock clock_;
-  partition::Decompressor decompressor_;
   partition::OpenBatches open_{64 * kMiB};
   size_t memory_ = 0;
   size_t memory_max_ = 256 * kMiB;
@@ -284,7 +283,7 @@ TEST_F(FetchBudgetTest, WithoutMemoryNothingIsDecompressed) {
 
 TEST_F(FetchBudgetTest, UnusedOpenBatchesAreReleased) {
   const MonotonicTime now = clock_.Now();
-  EXPECT_TRUE(open_.Open("orders/0", Batch(0, 100, 1000, Codec::kLz4), decompressor_, now).ok());
+  EXPECT_TRUE(open_.Open("orders/0", Batch(0, 100, 1000, Codec::kLz4), now).ok());
   EXPECT_GT(open_.bytes(), 100'000U);
   open_.Expire(now);
   EXPECT_GT(open_.bytes(), 100'000U);

@@ -95,7 +95,7 @@ TEST(RecordBufferTest, TheHeaderGoesInFrontInPlace) {
 class PrepareTest : public testing::Test {
  protected:
   Result<PreparedBatch> Prepare(const std::string& records, const BatchClaims& claims) {
-    return PrepareBatch(RecordBuffer::CopyOf(records), claims, decompressor_);
+    return PrepareBatch(RecordBuffer::CopyOf(records), claims);
   }
   std::string Complaint(const std::string& records, const BatchClaims& claims) {
     const Result<PreparedBatch> batch = Prepare(records, claims);
@@ -104,7 +104,6 @@ class PrepareTest : public testing::Test {
     const std::string_view name = refusal == Refusal::kNone ? ReasonName(batch.status().reason()) : RefusalName(refusal);
     return std::string(name) + ": " + std::string(batch.status().message());
   }
-  Decompressor decompressor_;
 };
 
 TEST_F(PrepareTest, ABareBatchGetsItsCrcAndCountFromTheBroker) {

@@ -199,8 +199,7 @@ class ChangingLife {
       record.key = "k" + std::to_string(random_.Below(kKeys));
       if (!random_.OneIn(4)) record.value = std::string(random_.Below(60), 'v');
     }
-    Compressor compressor;
-    const PreparedBatch batch = CompressBatch(Prepared(EncodeSet(records)), scene_.cluster.config().compression, compressor);
+    const PreparedBatch batch = CompressBatch(Prepared(EncodeSet(records)), scene_.cluster.config().compression);
     const uint64_t at = scene_.cluster.Leader() != 0 ? scene_.cluster.Leader() : scene_.leader();  // lets nothing come to rest before
     ASSERT_EQ(scene_.Answered(at, scene_.cluster.Produce(at, ProduceCall{.batch = batch})), "OK at " + std::to_string(end_));
     for (const TestRecord& record : records)

@@ -19,13 +19,12 @@ class CodecTest : public testing::TestWithParam<Codec> {
   // What it decompresses to, or the complaint.
   std::string Decompress(const std::string& compressed, size_t bytes) {
     std::string out(bytes, '?');
-    const Status status = decompressor_.Decompress(GetParam(), compressed, out.data(), out.size());
+    const Status status = DecompressFrame(GetParam(), compressed, out.data(), out.size());
     if (status.ok()) return out;
     EXPECT_EQ(RefusalOf(status), Refusal::kCorruptRecords) << status;
     return std::string(status.message());
   }
   std::string Compressed(const std::string& bytes) { return Compress(GetParam(), bytes); }
-  Decompressor decompressor_;
 };
 
 INSTANTIATE_TEST_SUITE_P(All, CodecTest, testing::Values(Codec::kLz4, Codec::kZstd),

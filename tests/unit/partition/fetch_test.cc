@@ -467,9 +467,8 @@ TEST(FetchCodecTest, ACompressedBatchComesAsItWasSentAndIsDecompressedOnDemand) 
   ASSERT_EQ(result.batches.size(), 2u);
   EXPECT_EQ(result.batches[0].records.view(), Lz4(set));
   EXPECT_EQ(result.batches[1].records.view(), Zstd(set));
-  Decompressor decompressor;
   for (FetchedBatch& batch : result.batches) {
-    ASSERT_TRUE(DecompressBatch(&batch, decompressor).ok());
+    ASSERT_TRUE(DecompressBatch(&batch).ok());
     EXPECT_EQ(batch.records.view(), set);
     EXPECT_EQ(batch.header.codec, Codec::kNone);
     EXPECT_EQ(batch.header.uncompressed_bytes, 0u);

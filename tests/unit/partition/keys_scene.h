@@ -51,10 +51,7 @@ class Scene {
 
   uint64_t Put(const std::string& key, const std::string& value) { return Append(EncodeSet({{.key = key, .value = value}})); }
   uint64_t Delete(const std::string& key) { return Append(EncodeSet({{.key = key}})); }
-  uint64_t Append(const std::string& set) {
-    Compressor compressor;
-    return Append(CompressBatch(Prepared(set), cluster.config().compression, compressor));
-  }
+  uint64_t Append(const std::string& set) { return Append(CompressBatch(Prepared(set), cluster.config().compression)); }
   uint64_t Append(const PreparedBatch& batch) {
     const uint64_t at = leader();
     const std::string done = Answered(at, cluster.Produce(at, ProduceCall{.batch = batch}));
@@ -81,8 +78,7 @@ class Scene {
       if (since_ms != nullptr) *since_ms = result.read_since_ms;
       uint64_t last = next;
       for (FetchedBatch batch : result.batches) {
-        Decompressor decompressor;
-        CHECK(DecompressBatch(&batch, decompressor).ok());
+        CHECK(DecompressBatch(&batch).ok());
         uint64_t at = batch.base_offset.value();
         for (RecordWalk walk(batch.records.view()); walk.Next(); ++at) {
           if (at >= next) records.push_back(std::to_string(at) + ":" + TextOf(walk.record()));

@@ -77,16 +77,14 @@ inline std::string Compress(Codec codec, const std::string& bytes) {
 
 // A batch whose bytes are right; dies when they are not.
 inline PreparedBatch Prepared(const std::string& set) {
-  Decompressor decompressor;
-  Result<PreparedBatch> batch = PrepareBatch(RecordBuffer::CopyOf(set), {}, decompressor);
+  Result<PreparedBatch> batch = PrepareBatch(RecordBuffer::CopyOf(set), {});
   CHECK(batch.ok()) << batch.status();
   return *std::move(batch);
 }
 inline PreparedBatch PreparedCompressed(Codec codec, const std::string& set, uint32_t count) {
-  Decompressor decompressor;
-  Result<PreparedBatch> batch = PrepareBatch(
-      RecordBuffer::CopyOf(Compress(codec, set)),
-      {.codec = codec, .crc32c = {}, .record_count = count, .uncompressed_bytes = static_cast<uint32_t>(set.size())}, decompressor);
+  Result<PreparedBatch> batch =
+      PrepareBatch(RecordBuffer::CopyOf(Compress(codec, set)),
+                   {.codec = codec, .crc32c = {}, .record_count = count, .uncompressed_bytes = static_cast<uint32_t>(set.size())});
   CHECK(batch.ok()) << batch.status();
   return *std::move(batch);
 }

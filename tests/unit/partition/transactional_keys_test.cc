@@ -33,8 +33,7 @@ class TransactionalScene : public Scene {
   explicit TransactionalScene(uint64_t nodes, const PartitionCluster::Options& options = Transactional()) : Scene(nodes, options) {}
 
   void Send(TransactionId id, const std::vector<TestRecord>& records) {
-    Compressor compressor;
-    const PreparedBatch batch = CompressBatch(Prepared(EncodeSet(records)), cluster.config().compression, compressor);
+    const PreparedBatch batch = CompressBatch(Prepared(EncodeSet(records)), cluster.config().compression);
     const uint64_t at = serving();
     const std::string outcome = Answered(at, cluster.Produce(at, ProduceCall{.batch = batch, .transaction = id}));
     CHECK(outcome.starts_with("OK")) << outcome;
@@ -78,8 +77,7 @@ class TransactionalScene : public Scene {
       const FetchResult result = Fetch(next.value());
       CHECK(result.status.ok()) << result.status;
       for (FetchedBatch batch : result.batches) {
-        Decompressor decompressor;
-        CHECK(DecompressBatch(&batch, decompressor).ok());
+        CHECK(DecompressBatch(&batch).ok());
         Offset offset = batch.base_offset;
         for (RecordWalk walk(batch.records.view()); walk.Next(); ++offset) {
           if (offset >= next) records.push_back(std::to_string(offset.value()) + ":" + TextOf(walk.record()));

@@ -37,8 +37,7 @@ std::string SetOf(const std::string& value) {
 }
 
 partition::PreparedBatch Batch(const std::string& records) {
-  partition::Decompressor decompressor;
-  auto batch = partition::PrepareBatch(partition::RecordBuffer::CopyOf(records), {}, decompressor);
+  auto batch = partition::PrepareBatch(partition::RecordBuffer::CopyOf(records), {});
   CHECK(batch.ok()) << batch.status();
   return *std::move(batch);
 }
@@ -98,9 +97,8 @@ wire::ForwardStreamRequest GeneratedAppend(const std::string& records) {
 }
 
 Result<DecodedForward> Decode(const std::string& bytes, int piece_bytes = -1) {
-  partition::Decompressor decompressor;
   google::protobuf::io::ArrayInputStream pieces(bytes.data(), static_cast<int>(bytes.size()), piece_bytes);
-  return DecodeForwardRequest(pieces, bytes.size(), decompressor);
+  return DecodeForwardRequest(pieces, bytes.size());
 }
 template <typename Operation>
 Operation Again(const ForwardRequest& request) {

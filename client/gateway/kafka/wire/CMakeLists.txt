@@ -1,8 +1,6 @@
 # Kafka's messages and record batches. No I/O.
-find_library(FLOTILLA_LZ4 lz4 REQUIRED)       # liblz4-dev
 find_library(FLOTILLA_SNAPPY snappy REQUIRED) # libsnappy-dev
 find_library(FLOTILLA_ZLIB z REQUIRED)        # zlib1g-dev
-find_library(FLOTILLA_ZSTD zstd REQUIRED)     # libzstd-dev
 
 flotilla_library(
   flotilla_kafka_wire
@@ -15,4 +13,4 @@ flotilla_library(
           produce_records.cc
           record_formats.cc
   PUBLIC flotilla_base flotilla_client
-  PRIVATE ${FLOTILLA_LZ4} ${FLOTILLA_SNAPPY} ${FLOTILLA_ZLIB} ${FLOTILLA_ZSTD})
+  PRIVATE flotilla_compression ${FLOTILLA_LZ4} ${FLOTILLA_SNAPPY} ${FLOTILLA_ZLIB} ${FLOTILLA_ZSTD})

@@ -9,8 +9,10 @@
 #include <algorithm>
 #include <memory>
 #include <string>
+#include <utility>
 
 #include "client/gateway/kafka/wire/primitives.h"
+#include "storage/base/compression.h"
 
 namespace flotilla::gateway::wire {
 namespace {
@@ -145,17 +147,8 @@ Result<Bytes> Decompress(Compression compression, std::string_view input, Decomp
 }
 
 Bytes CompressLz4(std::string_view input) {
-  // Nodes compare a retried batch by the checksum of this output. Changing a parameter breaks retries across gateway versions.
-  LZ4F_preferences_t preferences = {};
-  preferences.frameInfo.blockSizeID = LZ4F_max64KB;
-  preferences.frameInfo.blockMode = LZ4F_blockIndependent;
-  const size_t capacity = LZ4F_compressFrameBound(input.size(), &preferences);
-  OutputBuffer out;
-  char* start = out.Reserve(capacity);
-  const size_t size = LZ4F_compressFrame(start, capacity, input.data(), input.size(), &preferences);
-  CHECK(!LZ4F_isError(size)) << LZ4F_getErrorName(size);
-  if (size >= input.size()) return {};
-  return Bytes::Copy({start, size});  // without the spare capacity, which would stay allocated while the batch is in flight
+  std::string frame = compression::CompressLz4(input, compression::Lz4Layout::kKafka);
+  return frame.size() < input.size() ? Bytes(std::move(frame)) : Bytes();
 }
 
 }  // namespace flotilla::gateway::wire

@@ -1,4 +1,4 @@
-// The compression codecs of Kafka's record batches. Pure; any thread.
+// The compression codecs of Kafka's record batches, which unlike Flotilla's do not state their decompressed size. Pure; any thread.
 #pragma once
 
 #include <cstddef>
