@@ -30,7 +30,6 @@ flotilla_library(
           group_text.cc
           guarded_command.cc
           health_hints.cc
-          histogram.cc
           job_command.cc
           key_commands.cc
           kv_commands.cc
@@ -80,7 +79,8 @@ flotilla_library(
           watch.cc
   HEADERS light
   PUBLIC flotilla_text flotilla_client flotilla_messages
-  PRIVATE flotilla_config_syntax flotilla_copy flotilla_http flotilla_local_console flotilla_tls CLI11::CLI11 nlohmann_json::nlohmann_json)
+  PRIVATE flotilla_config_syntax flotilla_copy flotilla_http flotilla_local_console flotilla_metrics flotilla_tls
+          CLI11::CLI11 nlohmann_json::nlohmann_json)
 # CLI11's header takes 9 s to compile, for each source that includes it.
 if(NOT FLOTILLA_UNITY)
   flotilla_unite(flotilla_cli_program)

@@ -12,7 +12,6 @@
 
 #include "client/cli/exit_codes.h"
 #include "client/cli/health_hints.h"
-#include "client/cli/histogram.h"
 #include "client/cli/perf_report.h"
 #include "client/cli/session.h"
 #include "client/cpp/consumer.h"
@@ -60,7 +59,7 @@ class Tally {
     const std::lock_guard lock(mutex_);
     if (delivery.error.ok()) {
       acknowledged_ += static_cast<uint64_t>(delivery.record_count);
-      for (const uint64_t since : delivery.tags) latency_.Add(static_cast<int64_t>(Nanos(now) - since));
+      for (const uint64_t since : delivery.tags) latency_.Add(Duration(static_cast<int64_t>(Nanos(now) - since)));
       last_ = now;
     } else {
       failed_ += static_cast<uint64_t>(delivery.record_count);
@@ -105,7 +104,7 @@ class Tally {
   const std::optional<uint64_t> outstanding_max_;
   mutable std::mutex mutex_;
   std::condition_variable room_;
-  Histogram latency_;
+  http::LatencySnapshot latency_;
   uint64_t acknowledged_ = 0;
   uint64_t failed_ = 0;
   uint64_t settled_ = 0;
@@ -377,14 +376,14 @@ class EndToEndReader {
         ++probes_[event->partition];
         continue;
       }
-      latency.Add(static_cast<int64_t>(now - words[1]));
+      latency.Add(Duration(static_cast<int64_t>(now - words[1])));
       ++records;
     }
     return {};
   }
   size_t partitions_seen() const { return probes_.size(); }
 
-  Histogram latency;
+  http::LatencySnapshot latency;
   std::atomic<uint64_t> records{0};
 
  private:

@@ -23,7 +23,7 @@ std::string Rounded(double value, int digits) {
   std::snprintf(text, sizeof text, "%.*f", digits, value);
   return text;
 }
-double Millis(int64_t nanoseconds) { return static_cast<double>(nanoseconds) / 1e6; }
+double Millis(Duration duration) { return static_cast<double>(duration.count()) / 1e6; }
 
 }  // namespace
 

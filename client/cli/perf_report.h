@@ -4,8 +4,8 @@
 #include <cstdint>
 #include <string>
 
-#include "client/cli/histogram.h"
 #include "client/cli/session.h"
+#include "deploy/service/latency_histogram.h"
 
 namespace flotilla::cli {
 
@@ -16,7 +16,7 @@ struct PerfReport {
   uint64_t failed = 0;
   double seconds = 0;
   // Nanoseconds; null when no times were taken.
-  const Histogram* latency = nullptr;
+  const http::LatencySnapshot* latency = nullptr;
   client::Error first_error;
 };
 

@@ -5,4 +5,4 @@ flotilla_library(
   flotilla_text
   SOURCES encoding.cc json_text.cc record_text.cc text.cc text_input.cc
   PUBLIC flotilla_client
-  PRIVATE nlohmann_json::nlohmann_json)
+  PRIVATE flotilla_config_syntax nlohmann_json::nlohmann_json)

@@ -161,17 +161,11 @@ std::string SpanText(int64_t ms) {
 std::optional<Duration> ParseDuration(std::string_view text) {
   const auto measure = ParseMeasure(text);
   if (!measure) return std::nullopt;
-  double seconds = 0;
-  if (measure->unit == "s" || measure->unit.empty()) seconds = measure->number;
-  else if (measure->unit == "ms") seconds = measure->number / 1e3;
-  else if (measure->unit == "us") seconds = measure->number / 1e6;
-  else if (measure->unit == "m") seconds = measure->number * 60;
-  else if (measure->unit == "h") seconds = measure->number * 3600;
-  else if (measure->unit == "d") seconds = measure->number * 86400;
-  else return std::nullopt;
-  constexpr double kYears = 100 * 365.0 * 86400;  // what fits into a Duration
-  if (seconds > kYears) return std::nullopt;
-  return Duration(std::llround(seconds * 1e9));
+  const std::optional<Duration> unit = config::TimeUnitNamed(measure->unit.empty() ? "s" : measure->unit);
+  const double nanos = unit ? measure->number * static_cast<double>(unit->count()) : 0;
+  constexpr double kCentury = 100 * 365.0 * 86400e9;  // fits into a Duration
+  if (!unit || nanos > kCentury) return std::nullopt;
+  return Duration(std::llround(nanos));
 }
 
 std::optional<int64_t> ParseBytes(std::string_view text) {

@@ -23,7 +23,7 @@ std::string CountText(int64_t count, std::string_view noun);
 std::string TimeText(int64_t unix_ms);
 // How long, in two units at most: "3m20s", "2h05m", "450ms".
 std::string SpanText(int64_t ms);
-// "10s", "500ms", "2m", "1h"; a bare number is seconds.
+// "10s", "500ms", "2m", "1h", as in a configuration file. It may also have a fraction, and a bare number is seconds.
 std::optional<Duration> ParseDuration(std::string_view text);
 // "64KiB", "1.5MiB", "4096". Absent for a fraction without a unit.
 std::optional<int64_t> ParseBytes(std::string_view text);

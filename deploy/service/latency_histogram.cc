@@ -24,7 +24,7 @@ Duration LatencySnapshot::Quantile(double fraction) const {
   uint64_t below = 0;
   for (size_t bucket = 0; bucket < counts_.size(); ++bucket) {
     below += counts_[bucket];
-    if (below >= rank) return MiddleOf(bucket);
+    if (below >= rank) return std::min(MiddleOf(bucket), max_);
   }
   LOG(FATAL) << "the buckets hold " << below << " values of " << count_;
 }
@@ -33,6 +33,7 @@ void LatencySnapshot::Merge(const LatencySnapshot& other) {
   for (size_t bucket = 0; bucket < counts_.size(); ++bucket) counts_[bucket] += other.counts_[bucket];
   count_ += other.count_;
   sum_ += other.sum_;
+  max_ = std::max(max_, other.max_);
 }
 
 HistogramData LatencySnapshot::Export(std::span<const double> bounds) const {
@@ -52,6 +53,7 @@ LatencySnapshot LatencyHistogram::Snapshot() const {
   for (size_t bucket = 0; bucket < counts_.size(); ++bucket) {
     snapshot.counts_[bucket] = counts_[bucket].load(std::memory_order_relaxed);
     snapshot.count_ += snapshot.counts_[bucket];
+    if (snapshot.counts_[bucket] != 0) snapshot.max_ = MiddleOf(bucket);
   }
   snapshot.sum_ = Duration(static_cast<int64_t>(nanos_.load(std::memory_order_relaxed)));
   return snapshot;

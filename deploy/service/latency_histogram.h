@@ -4,10 +4,11 @@
 //   fsync.Record(clock.Now() - begin);
 //   writer.Histogram("flotilla_fsync_seconds", "One synced write.", {}, fsync.Snapshot().Export());
 //
-// Log-linear: 64 buckets for each doubling from 1 us to 60 s, so a value is known to 1.6 % wherever it lies; below 1 us to
-// 16 ns. 14 KiB. Recording is two relaxed additions: 10 ns, and 40 while two threads do nothing else.
+// Log-linear: 64 buckets for each doubling from 1 us to 4 h, so a value is known to 1.6 % wherever it lies; below 1 us to
+// 16 ns. 18 KiB. Recording is two relaxed additions: 10 ns, and 40 while two threads do nothing else.
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <atomic>
 #include <bit>
@@ -24,7 +25,7 @@ namespace latency {
 
 inline constexpr int kUnitBits = 4;      // values are counted in units of 16 ns
 inline constexpr int kLinearBits = 6;    // 64 buckets for each doubling
-inline constexpr int kLargestBits = 32;  // of a value in units: 2^36 ns are 68.7 s
+inline constexpr int kLargestBits = 40;  // of a value in units: 2^44 ns are 4.9 h
 inline constexpr size_t kLinear = size_t{1} << kLinearBits;
 inline constexpr size_t kBuckets = kLinear * (kLargestBits - kLinearBits + 1);
 
@@ -48,7 +49,7 @@ constexpr Duration LowerEnd(size_t bucket) {
 
 static_assert(BucketOf(Duration(0)) == 0);
 static_assert(BucketOf(LowerEnd(kBuckets) - Duration(1)) == kBuckets - 1);
-static_assert(LowerEnd(kBuckets) > std::chrono::seconds(60));
+static_assert(LowerEnd(kBuckets) > std::chrono::hours(4));
 
 }  // namespace latency
 
@@ -59,7 +60,16 @@ class LatencySnapshot {
 
   uint64_t count() const { return count_; }
   Duration sum() const { return sum_; }
-  // The middle of the bucket below which `fraction` (0 to 1) of the values lie: 0.99 for p99. 0 when there is none.
+  // Exact for the values from Add. For those of a LatencyHistogram, the middle of the last bucket.
+  Duration max() const { return max_; }
+  // For a single thread, which needs no LatencyHistogram.
+  void Add(Duration duration) {
+    ++counts_[latency::BucketOf(duration)];
+    ++count_;
+    sum_ += std::max(duration, Duration::zero());
+    max_ = std::max(max_, duration);
+  }
+  // The middle of the bucket below which `fraction` (0 to 1) of the values lie: 0.99 for p99. At most max().
   Duration Quantile(double fraction) const;
   // Adds what another one held.
   void Merge(const LatencySnapshot& other);
@@ -73,6 +83,7 @@ class LatencySnapshot {
   std::vector<uint64_t> counts_;
   uint64_t count_ = 0;
   Duration sum_{};
+  Duration max_{};
 };
 
 class LatencyHistogram {

@@ -94,6 +94,11 @@ Result<Duration> ParseDuration(std::string_view text) {
   return Duration(static_cast<int64_t>(*count));
 }
 
+std::optional<Duration> TimeUnitNamed(std::string_view name) {
+  const auto unit = std::ranges::find(kTimeUnits, name, &Unit::name);
+  return unit == kTimeUnits.end() ? std::nullopt : std::optional(Duration(static_cast<int64_t>(unit->factor)));
+}
+
 Result<bool> ParseBool(std::string_view text) {
   if (text == "true") return true;
   if (text == "false") return false;

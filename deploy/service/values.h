@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -19,6 +20,8 @@ Result<uint64_t> ParseCount(std::string_view text);
 Result<uint64_t> ParseSize(std::string_view text);
 // A whole number and a unit: us, ms, s, m, h, d. Not negative.
 Result<Duration> ParseDuration(std::string_view text);
+// One of these units.
+std::optional<Duration> TimeUnitNamed(std::string_view name);
 Result<bool> ParseBool(std::string_view text);
 
 // In the largest unit that is exact: "8MiB", "1500ms". Parsing gives the same again.

@@ -4,7 +4,6 @@
 
 #include <sstream>
 
-#include "client/cli/histogram.h"
 #include "client/cli/retention_text.h"
 #include "client/cli/table.h"
 #include "client/text/record_text.h"
@@ -63,14 +62,6 @@ TEST(TextTest, DurationsAndSizesHaveUnits) {
   EXPECT_EQ(ParseDuration("2x"), std::nullopt);
   EXPECT_EQ(ParseBytes("64KiB"), 65536);
   EXPECT_EQ(ParseBytes("-1"), std::nullopt);
-}
-
-TEST(HistogramTest, QuantilesAreWithinABucket) {
-  Histogram histogram;
-  for (int i = 1; i <= 100'000; ++i) histogram.Add(i);
-  EXPECT_NEAR(static_cast<double>(histogram.Quantile(0.5)), 50'000, 50'000.0 / 64);
-  EXPECT_NEAR(static_cast<double>(histogram.Quantile(0.999)), 99'900, 99'900.0 / 64);
-  EXPECT_EQ(histogram.Quantile(1), 100'000);
 }
 
 TEST(TableTest, ColumnsStandUnderTheirNames) {

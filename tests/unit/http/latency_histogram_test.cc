@@ -54,8 +54,16 @@ TEST(LatencyHistogramTest, WhatIsOutOfRangeCountsAtItsEnds) {
   EXPECT_LT(histogram.Snapshot().Quantile(1.0), 16ns);
   EXPECT_EQ(histogram.Snapshot().sum(), 0ns);
   histogram.Record(24h);
-  EXPECT_GT(histogram.Snapshot().Quantile(1.0), 60s);
-  EXPECT_LT(histogram.Snapshot().Quantile(1.0), 70s);
+  EXPECT_GT(histogram.Snapshot().Quantile(1.0), 4h);
+  EXPECT_LT(histogram.Snapshot().Quantile(1.0), 5h);
+}
+
+TEST(LatencyHistogramTest, NoQuantileOfAddedValuesExceedsTheirExactMaximum) {
+  LatencySnapshot values;
+  for (int i = 1; i <= 100; ++i) values.Add(latency::LowerEnd(1000) * i / 100);
+  EXPECT_EQ(values.max(), latency::LowerEnd(1000));
+  EXPECT_EQ(values.Quantile(1.0), values.max());
+  EXPECT_NEAR(static_cast<double>(values.Quantile(0.5).count()) / static_cast<double>(values.max().count()), 0.5, 0.005);
 }
 
 TEST(LatencyHistogramTest, SnapshotsAdd) {
