@@ -31,7 +31,6 @@ class Mailbox final : public client::StreamEvents {
     messages_.push_back(std::move(message));
     changed_.notify_one();
   }
-  void OnWritten() override {}
   void OnEnd(const Error& error) override {
     const std::lock_guard lock(mutex_);
     ended_ = true;
@@ -97,8 +96,7 @@ Error Exchange(client::Connection& connection, const std::string& method, std::s
   const MonotonicTime start = clock.Now();
   const auto mailbox = std::make_shared<Mailbox>();
   const auto stream = connection.Open(method, {}, mailbox);
-  stream->Write({Bytes(std::move(request))}, false);
-  stream->CloseWrites();
+  stream->WriteOnlyRequest(std::move(request));
   while (true) {
     std::optional<Bytes> message;
     bool ended = false;

@@ -7,8 +7,10 @@
 #include <algorithm>
 #include <charconv>
 #include <condition_variable>
+#include <deque>
 #include <map>
 #include <mutex>
+#include <optional>
 #include <set>
 
 #include "client/cpp/identity.h"
@@ -179,19 +181,13 @@ class GrpcStream final : public Stream,
     StartCall();
   }
 
-  void Write(std::vector<Bytes> pieces, bool more_follows) override {
-    if (!Hold()) return;
-    outgoing_ = BufferOf(pieces);
-    grpc::WriteOptions options;
-    if (more_follows) options.set_buffer_hint();
-    StartWrite(&outgoing_, options);
-    RemoveHold();
+  void Write(std::vector<Bytes> pieces, bool more_follows) override { Enqueue({.pieces = std::move(pieces), .more_follows = more_follows}); }
+  void WriteTagged(uint64_t tag, std::vector<Bytes> pieces) override { Enqueue({.pieces = std::move(pieces), .tag = tag}); }
+  void DropWrites(uint64_t tag) override {
+    const std::lock_guard lock(mutex_);
+    std::erase_if(unwritten_, [tag](const Unwritten& message) { return message.tag == tag; });
   }
-  void CloseWrites() override {
-    if (!Hold()) return;
-    StartWritesDone();
-    RemoveHold();
-  }
+  void CloseWrites() override { Enqueue({}); }
   void Read() override {
     {
       const std::lock_guard lock(mutex_);
@@ -216,6 +212,7 @@ class GrpcStream final : public Stream,
       {
         const std::lock_guard lock(mutex_);
         ended_ = true;
+        unwritten_.clear();
       }
       RemoveHold();
       return;
@@ -234,7 +231,9 @@ class GrpcStream final : public Stream,
   }
   void OnWriteDone(bool ok) override {
     outgoing_.Clear();
-    if (ok) events_->OnWritten();  // else the end follows
+    if (!ok) return;  // the end follows
+    WriteNext();
+    events_->OnWritten();
   }
   void OnDone(const grpc::Status& status) override {
     events_->OnEnd(secret_.Ended(ErrorOf(status, context_, address_, tls_.get())));
@@ -245,12 +244,39 @@ class GrpcStream final : public Stream,
   }
 
  private:
-  // Keeps the call alive for one more operation. False: it has ended.
-  bool Hold() {
-    const std::lock_guard lock(mutex_);
-    if (ended_) return false;
-    AddHold();
-    return true;
+  struct Unwritten {
+    std::optional<std::vector<Bytes>> pieces;  // nothing: the end of the writes
+    bool more_follows = false;
+    uint64_t tag = 0;
+  };
+
+  void Enqueue(Unwritten message) {
+    {
+      const std::lock_guard lock(mutex_);
+      if (ended_) return;
+      unwritten_.push_back(std::move(message));
+      if (std::exchange(writing_, true)) return;
+    }
+    WriteNext();
+  }
+
+  void WriteNext() {
+    Unwritten next;
+    {
+      const std::lock_guard lock(mutex_);
+      writing_ = !unwritten_.empty();
+      if (!writing_) return;
+      next = std::move(unwritten_.front());
+      unwritten_.pop_front();
+      AddHold();  // the call may end meanwhile
+    }
+    if (next.pieces) {
+      outgoing_ = BufferOf(*next.pieces);
+      StartWrite(&outgoing_, next.more_follows ? grpc::WriteOptions().set_buffer_hint() : grpc::WriteOptions());
+    } else {
+      StartWritesDone();
+    }
+    RemoveHold();
   }
 
   const std::string address_;
@@ -263,6 +289,8 @@ class GrpcStream final : public Stream,
   grpc::ByteBuffer incoming_;
   grpc::ByteBuffer outgoing_;
   std::mutex mutex_;
+  std::deque<Unwritten> unwritten_;  // guarded by mutex_
+  bool writing_ = false;    // guarded by mutex_
   bool ended_ = false;      // guarded by mutex_
   bool reading_ = false;    // guarded by mutex_
   bool cancelled_ = false;  // guarded by mutex_

@@ -44,7 +44,7 @@ class StreamEvents {
   virtual ~StreamEvents() = default;
   // Nothing more is read until Stream::Read.
   virtual void OnMessage(Bytes message) = 0;
-  virtual void OnWritten() = 0;
+  virtual void OnWritten() {}
   // The last one. OK: the server has ended the stream.
   virtual void OnEnd(const Error& error) = 0;
 };
@@ -62,10 +62,18 @@ class PendingCall {
 // A bidirectional stream, or one with a single request. Any thread.
 class Stream : public PendingCall {
  public:
-  // The pieces make one message. One at a time: the next one after OnWritten. Ignored on a stream that has ended. With `more_follows`
-  // the caller promises to write the next one as soon as OnWritten says so: this one may wait for it, to leave with it.
+  // The pieces make one message. Messages are queued without a limit, and sent in order. Ignored on a stream that has ended. With
+  // `more_follows` the caller promises to write the next one by OnWritten: this one may wait for it, to leave with it.
   virtual void Write(std::vector<Bytes> pieces, bool more_follows) = 0;
+  // As Write. DropWrites drops the messages with this tag, never 0, that are still queued.
+  virtual void WriteTagged(uint64_t /*tag*/, std::vector<Bytes> pieces) { Write(std::move(pieces), /*more_follows=*/false); }
+  virtual void DropWrites(uint64_t /*tag*/) {}
+  // Takes effect after the queued messages.
   virtual void CloseWrites() = 0;
+  void WriteOnlyRequest(std::string request) {
+    Write({Bytes(std::move(request))}, /*more_follows=*/false);
+    CloseWrites();
+  }
   // Asks for the next message; one at a time.
   virtual void Read() = 0;
   // OnEnd follows.

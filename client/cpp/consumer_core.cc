@@ -42,7 +42,6 @@ class ConsumerCore::Subscription final : public StreamEvents, public std::enable
   void OnMessage(Bytes message) override {
     if (const auto core = core_.lock()) core->OnMessage(shared_from_this(), message);
   }
-  void OnWritten() override {}
   void OnEnd(const Error& error) override {
     if (const auto core = core_.lock()) core->OnEnd(shared_from_this(), error);
   }
@@ -254,8 +253,7 @@ void ConsumerCore::Subscribe(MonotonicTime now) {
     subscriptions_.push_back(subscription);
     // Only written to: gRPC calls back on its own threads, which wait for the mutex.
     subscription->stream = client_.ConnectionTo(address)->Open(kSubscribe, {}, subscription);
-    subscription->stream->Write({Bytes(RequestFor(places).SerializeAsString())}, false);
-    subscription->stream->CloseWrites();
+    subscription->stream->WriteOnlyRequest(RequestFor(places).SerializeAsString());
   }
 }
 

@@ -68,8 +68,7 @@ class Discovery::Probe final : public StreamEvents {
       const std::lock_guard lock(probe->mutex_);
       probe->stream_ = stream;
     }
-    stream->Write({Bytes(std::string())}, false);  // the request has no fields
-    stream->CloseWrites();
+    stream->WriteOnlyRequest(std::string());  // the request has no fields
     stream->Read();  // in case something that is no broker has answered already
   }
 
@@ -81,7 +80,6 @@ class Discovery::Probe final : public StreamEvents {
     lock.unlock();
     if (stream) stream->Read();  // to its end
   }
-  void OnWritten() override {}
   void OnEnd(const Error& /*error*/) override { discovery_.OnProbed(address_, cluster_id_); }
 
  private:

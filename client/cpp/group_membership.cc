@@ -36,7 +36,6 @@ class GroupConsumerCore::JoinCall final : public StreamEvents, public std::enabl
   void OnMessage(Bytes message) override {
     if (const auto core = core_.lock()) core->OnJoined(shared_from_this(), message);
   }
-  void OnWritten() override {}
   void OnEnd(const Error& error) override {
     if (const auto core = core_.lock()) core->OnJoinEnded(shared_from_this(), error);
   }
@@ -211,8 +210,7 @@ void GroupConsumerCore::Join(MonotonicTime now) {
   joining_ = std::make_shared<JoinCall>(weak_from_this(), address, now);
   // Only written to: gRPC calls back on its own threads, which wait for the mutex.
   joining_->stream = client_.ConnectionTo(address)->Open(kJoinGroup, {}, joining_);
-  joining_->stream->Write({Bytes(JoinRequest().SerializeAsString())}, false);
-  joining_->stream->CloseWrites();
+  joining_->stream->WriteOnlyRequest(JoinRequest().SerializeAsString());
 }
 
 void GroupConsumerCore::EndJoin() {

@@ -28,7 +28,6 @@ class KeyWatch::Inbox final : public StreamEvents {
   }
 
   void OnMessage(Bytes message) override { Put(std::move(message)); }
-  void OnWritten() override {}
   void OnEnd(const Error& error) override {
     Put(error.ok() ? Error(ErrorCode::kUnavailable, reasons::kConnectionLost, Retry::kSafe, "the broker ended the watch") : error);
   }
@@ -60,8 +59,7 @@ Error KeyWatch::Open() {
   silent_for_ = {};
   inbox_ = std::make_shared<Inbox>();
   stream_ = client_.ConnectionTo(address_)->Open("/flotilla.v1.CoordinationService/Watch", {}, inbox_);
-  stream_->Write({Bytes(request_.SerializeAsString())}, false);
-  stream_->CloseWrites();
+  stream_->WriteOnlyRequest(request_.SerializeAsString());
   return {};
 }
 

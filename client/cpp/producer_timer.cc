@@ -18,7 +18,6 @@ class ProducerCore::Probe final : public StreamEvents {
   Probe(std::weak_ptr<ProducerCore> core, std::shared_ptr<NodeStream> stream) : core_(std::move(core)), stream_(std::move(stream)) {}
 
   void OnMessage(Bytes) override { Answered(); }
-  void OnWritten() override {}
   void OnEnd(const Error& error) override {
     const bool refused = !error.ok() && error.code() != ErrorCode::kUnavailable && error.code() != ErrorCode::kCancelled;
     if (refused) Answered();
@@ -75,8 +74,7 @@ void ProducerCore::CheckStream(const std::shared_ptr<NodeStream>& stream, Monoto
 void ProducerCore::StartProbe(const std::shared_ptr<NodeStream>& stream, MonotonicTime now) {
   stream->probed_at = now;
   stream->probe = client_.ConnectionTo(stream->address)->Open(kGetServerInfo, {}, std::make_shared<Probe>(weak_from_this(), stream));
-  stream->probe->Write({Bytes(std::string())}, false);  // the request has no fields
-  stream->probe->CloseWrites();
+  stream->probe->WriteOnlyRequest(std::string());  // the request has no fields
 }
 
 MonotonicTime ProducerCore::NextTime() const {

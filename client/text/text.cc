@@ -8,6 +8,8 @@
 #include <cstdio>
 #include <ctime>
 
+#include "deploy/service/values.h"
+
 namespace flotilla::cli {
 namespace {
 

@@ -139,7 +139,6 @@ struct Watcher final : client::StreamEvents {
     if (!std::exchange(greeted, true) || message.view().find(kWatchedKey) != std::string_view::npos) ++heard;
     stream->Read();
   }
-  void OnWritten() override {}
   void OnEnd(const client::Error& error) override { CHECK(error.code() == client::ErrorCode::kCancelled) << error; }
 
   std::atomic<size_t>& heard;

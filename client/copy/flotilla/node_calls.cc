@@ -74,76 +74,35 @@ class NodeCalls::Inbox {
   std::vector<std::shared_ptr<client::Stream>> paused_ FLOTILLA_GUARDED_BY(mutex_);
 };
 
-// A stream that sends its queued requests one after the other. Any thread.
-class NodeCalls::QueuedStream final : public client::StreamEvents, public std::enable_shared_from_this<QueuedStream> {
+// Passes a stream's events to the inbox. Any thread.
+class NodeCalls::StreamArrivals final : public client::StreamEvents, public std::enable_shared_from_this<StreamArrivals> {
  public:
-  QueuedStream(CallId id, std::shared_ptr<Inbox> inbox) : id_(id), inbox_(std::move(inbox)) {}
+  StreamArrivals(CallId id, std::shared_ptr<Inbox> inbox) : id_(id), inbox_(std::move(inbox)) {}
 
   std::shared_ptr<client::Stream> Open(client::Connection& connection, const std::string& method) {
     const MutexLock lock(mutex_);  // gRPC calls back on its own threads, which wait until `stream_` is set
-    stream_ = connection.Open(method, {}, shared_from_this());
-    return stream_;
-  }
-
-  void Write(uint64_t tag, std::vector<Bytes> pieces) {
-    {
-      const MutexLock lock(mutex_);
-      queue_.emplace_back(tag, std::move(pieces));
-      if (std::exchange(writing_, true)) return;
-    }
-    WriteNext();
-  }
-
-  void DropWrites(uint64_t tag) {
-    const MutexLock lock(mutex_);
-    std::erase_if(queue_, [tag](const Request& request) { return request.first == tag; });
-  }
-
-  void Cancel() {
-    if (const auto stream = OpenedStream()) stream->Cancel();
+    std::shared_ptr<client::Stream> stream = connection.Open(method, {}, shared_from_this());
+    stream_ = stream;
+    return stream;
   }
 
   void OnMessage(Bytes message) override { inbox_->Push({.call = id_, .message = std::move(message)}, OpenedStream()); }
-  void OnWritten() override { WriteNext(); }
   void OnEnd(const Error& error) override {
-    {
-      const MutexLock lock(mutex_);
-      stream_.reset();
-      queue_.clear();
-    }
     const Error closed(client::ErrorCode::kUnavailable, client::reasons::kConnectionLost, client::Retry::kIfIdempotent,
                        "the broker closed the stream");
     inbox_->Push({.call = id_, .error = error.ok() ? closed : error});
   }
 
  private:
-  using Request = std::pair<uint64_t, std::vector<Bytes>>;
-
   std::shared_ptr<client::Stream> OpenedStream() {
     const MutexLock lock(mutex_);
-    return stream_;
-  }
-
-  void WriteNext() {
-    std::shared_ptr<client::Stream> stream;
-    std::vector<Bytes> pieces;
-    {
-      const MutexLock lock(mutex_);
-      writing_ = stream_ != nullptr && !queue_.empty();
-      if (!writing_) return;
-      stream = stream_;
-      pieces = std::move(queue_.front().second);
-      queue_.pop_front();
-    }
-    stream->Write(std::move(pieces), /*more_follows=*/false);
+    return stream_.lock();
   }
 
   const CallId id_;
   const std::shared_ptr<Inbox> inbox_;
   Mutex mutex_;
-  std::shared_ptr<client::Stream> stream_ FLOTILLA_GUARDED_BY(mutex_);  // null: it has ended
-  std::deque<Request> queue_ FLOTILLA_GUARDED_BY(mutex_);
-  bool writing_ FLOTILLA_GUARDED_BY(mutex_) = false;
+  std::weak_ptr<client::Stream> stream_ FLOTILLA_GUARDED_BY(mutex_);
 };
 
 NodeCalls::NodeCalls(client::Client& client)
@@ -186,18 +145,14 @@ CallId NodeCalls::Call(const std::string& address, const std::string& method, st
 
 CallId NodeCalls::OpenStream(const std::string& address, const std::string& method, std::optional<std::string> only_request) {
   const CallId id = ++last_call_;
-  const auto queued = std::make_shared<QueuedStream>(id, inbox_);
-  calls_[id] = {.address = address, .stream = queued};
-  const std::shared_ptr<client::Stream> stream = queued->Open(ConnectionTo(address), method);
-  if (only_request) {
-    stream->Write({Bytes(*std::move(only_request))}, /*more_follows=*/false);
-    stream->CloseWrites();
-  }
+  const std::shared_ptr<client::Stream> stream = std::make_shared<StreamArrivals>(id, inbox_)->Open(ConnectionTo(address), method);
+  calls_[id] = {.address = address, .stream = stream};
+  if (only_request) stream->WriteOnlyRequest(*std::move(only_request));
   return id;
 }
 
 void NodeCalls::Write(CallId stream, uint64_t tag, std::vector<Bytes> pieces) {
-  if (const auto call = calls_.find(stream); call != calls_.end()) call->second.stream->Write(tag, std::move(pieces));
+  if (const auto call = calls_.find(stream); call != calls_.end()) call->second.stream->WriteTagged(tag, std::move(pieces));
 }
 
 void NodeCalls::DropWrites(CallId stream, uint64_t tag) {

@@ -40,7 +40,7 @@ class NodeCalls {
   CallId Call(const std::string& address, const std::string& method, std::string request, Duration timeout);
   // A stream with `only_request`, or else with requests by Write.
   CallId OpenStream(const std::string& address, const std::string& method, std::optional<std::string> only_request);
-  // Queues a request. `tag` is for DropWrites.
+  // Queues a request. `tag` is for DropWrites, and is not 0.
   void Write(CallId stream, uint64_t tag, std::vector<Bytes> pieces);
   // Drops the requests with this tag that are not sent yet.
   void DropWrites(CallId stream, uint64_t tag);
@@ -52,11 +52,11 @@ class NodeCalls {
 
  private:
   class Inbox;
-  class QueuedStream;
+  class StreamArrivals;
   struct OpenCall {
     std::string address;
     std::shared_ptr<client::PendingCall> unary = {};
-    std::shared_ptr<QueuedStream> stream = {};
+    std::shared_ptr<client::Stream> stream = {};
   };
 
   client::Connection& ConnectionTo(const std::string& address);

@@ -1,6 +1,5 @@
 #include "client/gateway/cluster/produce_streams.h"
 
-#include <deque>
 #include <optional>
 #include <vector>
 
@@ -42,8 +41,7 @@ class ProduceStreams::NodeStream : public std::enable_shared_from_this<NodeStrea
     const int64_t id = next_correlation_id_++;
     pending_[id] = &pending;
     idle_timer_.reset();
-    unwritten_.push_back(EncodeProduceCall(id, call));
-    WriteNext();
+    stream_->Write(EncodeProduceCall(id, call), /*more_follows=*/false);
     co_await pending.done.Wait(stop, deadline);
     if (!pending.result.has_value()) Close(StreamClosed(address_, stop.stop_requested() ? "cancelled" : "a request timed out"));
     co_return std::move(*pending.result);
@@ -72,11 +70,6 @@ class ProduceStreams::NodeStream : public std::enable_shared_from_this<NodeStrea
         if (const auto alive = target.lock()) alive->Receive(message);
       });
     }
-    void OnWritten() override {
-      loop_.Post([target = target_] {
-        if (const auto alive = target.lock()) alive->FinishWrite();
-      });
-    }
     void OnEnd(const client::Error& error) override {
       loop_.Post([target = target_, error] {
         if (const auto alive = target.lock()) alive->End(error);
@@ -87,18 +80,6 @@ class ProduceStreams::NodeStream : public std::enable_shared_from_this<NodeStrea
     EventLoop& loop_;
     const std::weak_ptr<NodeStream> target_;
   };
-
-  void WriteNext() {
-    if (writing_ || unwritten_.empty()) return;
-    writing_ = true;
-    stream_->Write(std::move(unwritten_.front()), /*more_follows=*/false);
-    unwritten_.pop_front();
-  }
-
-  void FinishWrite() {
-    writing_ = false;
-    WriteNext();
-  }
 
   void Receive(const Bytes& bytes) {
     if (stream_ == nullptr) return;
@@ -138,7 +119,6 @@ class ProduceStreams::NodeStream : public std::enable_shared_from_this<NodeStrea
     if (stream_ == nullptr) return;
     std::exchange(stream_, nullptr)->Cancel();
     connection_.reset();
-    unwritten_.clear();
     idle_timer_.reset();
     for (const auto& [id, pending] : pending_) {
       pending->result.emplace().error = error;
@@ -153,8 +133,6 @@ class ProduceStreams::NodeStream : public std::enable_shared_from_this<NodeStrea
   const std::string user_;
   std::shared_ptr<client::Connection> connection_;
   std::shared_ptr<client::Stream> stream_;  // null: closed
-  std::deque<std::vector<Bytes>> unwritten_;
-  bool writing_ = false;
   int64_t next_correlation_id_ = 1;
   std::map<int64_t, Pending*> pending_;  // by correlation id
   std::optional<Timer> idle_timer_;
