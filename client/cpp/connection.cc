@@ -181,7 +181,9 @@ class GrpcStream final : public Stream,
     StartCall();
   }
 
-  void Write(std::vector<Bytes> pieces, bool more_follows) override { Enqueue({.pieces = std::move(pieces), .more_follows = more_follows}); }
+  void Write(std::vector<Bytes> pieces, bool more_follows) override {
+    Enqueue({.pieces = std::move(pieces), .more_follows = more_follows});
+  }
   void WriteTagged(uint64_t tag, std::vector<Bytes> pieces) override { Enqueue({.pieces = std::move(pieces), .tag = tag}); }
   void DropWrites(uint64_t tag) override {
     const std::lock_guard lock(mutex_);
@@ -290,7 +292,7 @@ class GrpcStream final : public Stream,
   grpc::ByteBuffer outgoing_;
   std::mutex mutex_;
   std::deque<Unwritten> unwritten_;  // guarded by mutex_
-  bool writing_ = false;    // guarded by mutex_
+  bool writing_ = false;             // guarded by mutex_
   bool ended_ = false;      // guarded by mutex_
   bool reading_ = false;    // guarded by mutex_
   bool cancelled_ = false;  // guarded by mutex_

@@ -69,7 +69,7 @@ class Discovery::Probe final : public StreamEvents {
       probe->stream_ = stream;
     }
     stream->WriteOnlyRequest(std::string());  // the request has no fields
-    stream->Read();  // in case something that is no broker has answered already
+    stream->Read();                           // in case something that is no broker has answered already
   }
 
   void OnMessage(Bytes message) override {

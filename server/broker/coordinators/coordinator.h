@@ -17,13 +17,13 @@ namespace flotilla::broker {
 class Coordinator final : public coordinator::Runtime {
  public:
   // `id` is the Raft group of the partition.
-  Coordinator(const MemberContext& member, LeadershipChecks& leadership, GroupId id, uint32_t partition, const coordinator::Slack& slack,
-              Random random, Then on_dropped)
-      : Runtime(std::make_unique<CoordinatorLog>(member, leadership, id), {.group = id,
-                                                                           .trim_interval_bytes = slack.bytes / 4,
-                                                                           .on_loaded = [this] { OnLoaded(); },
-                                                                           .on_dropped = std::move(on_dropped)}),
-        member_(member),
+  Coordinator(const CoordinatorSurroundings& around, GroupId id, uint32_t partition, const coordinator::Slack& slack, Random random,
+              Then on_dropped)
+      : Runtime(std::make_unique<CoordinatorLog>(around, id), {.group = id,
+                                                               .trim_interval_bytes = slack.bytes / 4,
+                                                               .on_loaded = [this] { OnLoaded(); },
+                                                               .on_dropped = std::move(on_dropped)}),
+        around_(around),
         groups_(random, slack.bytes),
         store_(slack),
         transactions_(partition, Random(Random(random).Next() ^ kTransactionsSeed), slack),
@@ -41,11 +41,11 @@ class Coordinator final : public coordinator::Runtime {
   queues::QueueTable& queues() { return queues_; }
 
   groups::Now now() const {
-    return {.monotonic = member_.time.clock().Now(),
-            .wall_ms = member_.time.clock().WallMillis(),
-            .epochs = member_.image().feature_level() >= feature::kSelfFetchingMembers.level};
+    return {.monotonic = around_.time.clock().Now(),
+            .wall_ms = around_.time.clock().WallMillis(),
+            .epochs = around_.image().feature_level() >= feature::kSelfFetchingMembers.level};
   }
-  queues::Now queue_time() const { return {.monotonic = member_.time.clock().Now(), .wall_ms = member_.time.clock().WallMillis()}; }
+  queues::Now queue_time() const { return {.monotonic = around_.time.clock().Now(), .wall_ms = around_.time.clock().WallMillis()}; }
 
  private:
   // These separate the random numbers of the kinds.
@@ -57,7 +57,7 @@ class Coordinator final : public coordinator::Runtime {
     queues_.Resume(queue_time());
   }
 
-  const MemberContext member_;
+  const CoordinatorSurroundings around_;
   groups::GroupTable groups_;
   locks::Store store_;
   transactions::TransactionTable transactions_;

@@ -5,6 +5,8 @@
 #include <string>
 #include <utility>
 
+#include "server/partition/batch.h"
+
 namespace flotilla::broker {
 namespace {
 
@@ -33,11 +35,11 @@ Result<coordinator::Log::Page> DecodeLogPage(const AttemptAnswer& answer) {
 
 CoordinatorLog::~CoordinatorLog() {
   Cancel();
-  if (partition::Partition* replica = member_.replicas.Find(group_)) replica->Forget(static_cast<partition::TrimSink&>(*this));
+  if (partition::Partition* replica = around_.replicas.Find(group_)) replica->Forget(static_cast<partition::TrimSink&>(*this));
 }
 
 Result<Term> CoordinatorLog::LeaderTerm() const {
-  const partition::Partition* replica = member_.replicas.Find(group_);
+  const partition::Partition* replica = around_.replicas.Find(group_);
   if (replica == nullptr) return Status(Reason::kNoLeader, "this node is not the coordinator; retry shortly");
   FLOTILLA_RETURN_IF_ERROR(replica->MayServe());
   return replica->status().leadership.term;
@@ -64,9 +66,9 @@ Status CoordinatorLog::Append(const v1::RecordSet& records, Offset expected, The
 
 void CoordinatorLog::Start(Attempt::Operation operation, OnAnswer then) {
   on_answer_ = std::move(then);
-  ticket_ = member_.dispatcher.Start({.partition = partition_,
+  ticket_ = around_.dispatcher.Start({.partition = partition_,
                                       .group = group_,
-                                      .deadline = member_.time.In(kLogAttemptTimeout),
+                                      .deadline = around_.time.In(kLogAttemptTimeout),
                                       .caller = nullptr,
                                       .require_leader = true,
                                       .operation = std::move(operation)},
@@ -80,17 +82,17 @@ void CoordinatorLog::OnAttempt(uint64_t token, AttemptAnswer answer) {
 }
 
 void CoordinatorLog::Cancel() {
-  if (ticket_ != 0) member_.dispatcher.Cancel(std::exchange(ticket_, 0));
+  if (ticket_ != 0) around_.dispatcher.Cancel(std::exchange(ticket_, 0));
   ++token_;
 }
 
 Offset CoordinatorLog::start() const {
-  const partition::Partition* replica = member_.replicas.Find(group_);
+  const partition::Partition* replica = around_.replicas.Find(group_);
   return replica == nullptr ? Offset{} : replica->log_start();
 }
 
 bool CoordinatorLog::Trim(Offset log_start) {
-  partition::Partition* replica = member_.replicas.Find(group_);
+  partition::Partition* replica = around_.replicas.Find(group_);
   if (replica == nullptr || std::exchange(trimming_, true)) return false;
   replica->Trim(log_start, 0, *this);
   return true;

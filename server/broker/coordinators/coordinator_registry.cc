@@ -19,7 +19,7 @@ constexpr Duration kLoadInterval = std::chrono::milliseconds(500);
 }  // namespace
 
 const metadata::Topic* CoordinatorRegistry::topic() const {
-  return member_.image().FindTopic(metadata::kSystemNamespace, metadata::kCoordinatorsTopic);
+  return around_.image().FindTopic(metadata::kSystemNamespace, metadata::kCoordinatorsTopic);
 }
 
 Result<GroupId> CoordinatorRegistry::GroupFor(uint32_t partition) const {
@@ -47,18 +47,18 @@ std::vector<Coordinator*> CoordinatorRegistry::Ready() const {
 }
 
 void CoordinatorRegistry::LoadLedPartitions() {
-  if (topic() == nullptr || member_.image().feature_level() < feature::kLocks.level) return;
+  if (topic() == nullptr || around_.image().feature_level() < feature::kLocks.level) return;
   for (const auto& partition : topic()->partitions) {
-    if (TermLed(member_.replicas, partition->group)) CoordinatorOf(partition->group).WhenReady([](const Status&) {});
+    if (TermLed(around_.replicas, partition->group)) CoordinatorOf(partition->group).WhenReady([](const Status&) {});
   }
 }
 
 Coordinator& CoordinatorRegistry::CoordinatorOf(GroupId group) {
   std::unique_ptr<Coordinator>& coordinator = coordinators_[group];
   if (coordinator == nullptr) {
-    const metadata::Partition* partition = member_.image().FindPartition(group);
+    const metadata::Partition* partition = around_.image().FindPartition(group);
     CHECK(partition != nullptr) << group;
-    coordinator = std::make_unique<Coordinator>(member_, leadership_, group, partition->number, slack_, random_.Fork(),
+    coordinator = std::make_unique<Coordinator>(around_, group, partition->number, slack_, random_.Fork(),
                                                 [this, group](const Status& why) { OnDropped(group, why); });
   }
   return *coordinator;
@@ -80,14 +80,14 @@ void CoordinatorRegistry::WhenReady(PendingCall call, const Result<GroupId>& gro
 
 raft::Tick CoordinatorRegistry::WaitUntil(PendingCall call, Duration wait) const {
   const raft::Tick deadline = call.deadline();
-  const raft::Tick margin = member_.time.Ticks(limits::kLongPollMargin);
-  return std::min(member_.time.In(wait), deadline < margin ? 0 : deadline - margin);
+  const raft::Tick margin = around_.time.Ticks(limits::kLongPollMargin);
+  return std::min(around_.time.In(wait), deadline < margin ? 0 : deadline - margin);
 }
 
 void CoordinatorRegistry::Tick() {
   for (auto& [group, coordinator] : coordinators_) coordinator->Tick();
-  if (check_at_ > member_.time.now()) return;
-  check_at_ = member_.time.In(kLoadInterval);
+  if (check_at_ > around_.time.now()) return;
+  check_at_ = around_.time.In(kLoadInterval);
   LoadLedPartitions();
 }
 

@@ -17,10 +17,10 @@
 
 namespace flotilla::broker {
 
-class CoordinatorRegistry final : public CallService {
+class CoordinatorRegistry final {
  public:
-  CoordinatorRegistry(const MemberContext& member, const coordinator::Slack& slack, Random random)
-      : member_(member), slack_(slack), random_(random) {}
+  CoordinatorRegistry(const CoordinatorSurroundings& around, const coordinator::Slack& slack, Random random)
+      : around_(around), slack_(slack), random_(random) {}
 
   // Returns system/coordinators; null if this node does not know it yet.
   const metadata::Topic* topic() const;
@@ -36,7 +36,7 @@ class CoordinatorRegistry final : public CallService {
   void set_change_listener(std::function<void(GroupId, const std::string&)> on_changed) { on_changed_ = std::move(on_changed); }
   // Returns the coordinator of a partition of the topic. It lives as long as the registry.
   Coordinator& CoordinatorOf(GroupId group);
-  LeadershipChecks& leadership() { return leadership_; }
+  LeadershipChecks& leadership() { return around_.leadership; }
   // Returns the coordinators that are current().
   std::vector<Coordinator*> Ready() const;
 
@@ -48,19 +48,18 @@ class CoordinatorRegistry final : public CallService {
   // Makes the group's pending calls check it again.
   void NoteChange(GroupId group, const std::string& name) { on_changed_(group, name); }
 
-  void Tick() override;
+  void Tick();
 
  private:
   // Lock sessions expire on time only if a new leader loads them without waiting for a request.
   void LoadLedPartitions();
   void OnDropped(GroupId group, const Status& why);
 
-  const MemberContext member_;
+  const CoordinatorSurroundings around_;
   const coordinator::Slack slack_;
   Random random_;
   std::function<void(GroupId, const std::string&)> on_changed_;
   std::vector<std::function<void(GroupId, const Status&)>> drop_listeners_;
-  LeadershipChecks leadership_{member_};
   std::map<GroupId, std::unique_ptr<Coordinator>> coordinators_;
   raft::Tick check_at_ = 0;
 };

@@ -5,9 +5,9 @@
 // That registers the method for clients and the method between nodes. The node that a client called checks the feature level, creates
 // system/coordinators if it is missing, and sends the request. Both nodes authorize the call (server/security/rules.cc).
 //
-// An attempt is one call of the CallBoard, which follows elections. The router gives each attempt of an idempotent request a timeout, and
-// starts another attempt if no coordinator answered. So a frozen leader delays a call by one attempt only. The method's proto declares
-// which requests are idempotent; a method that only nodes call always is. Executor only.
+// An attempt is one call of the CallBoard, which follows elections but resends nothing that may have arrived. The router gives each attempt
+// of an idempotent request a timeout, and starts another attempt if no coordinator answered. So a frozen leader delays a call by one
+// attempt only. The method's proto declares which requests are idempotent; a method that only nodes call always is. Executor only.
 #pragma once
 
 #include <glog/logging.h>
@@ -43,9 +43,6 @@ struct CoordinatorService {
   Duration backoff = std::chrono::milliseconds(100);
   // No attempt follows a failure this close to the deadline, so the client gets the failure instead of a timeout.
   Duration deadline_margin = limits::kLongPollMargin;
-  // The CallBoard also resends a request within an attempt. It does so after limits::kRepeatAfter, so attempts must not be longer. Long
-  // polls and methods that are not always idempotent are exempt.
-  bool resends_within_attempt = true;
   // A call never ends with an error that says "nothing was applied" after an attempt with an unknown outcome. Otherwise that holds only for
   // the methods that are not always idempotent.
   bool keeps_unknown_outcome = false;
@@ -184,9 +181,7 @@ void CoordinatorRouter::RegisterInternal(std::string_view name, Route<Handle> ro
     if (HasLevel(needed)) return handler(call);
     RecheckLevel(needed, method.name, [&handler, call](const Status& level) { level.ok() ? handler(call) : call.Fail(level); });
   };
-  const bool resends = service_.resends_within_attempt && !route.wait && method.always_idempotent();
-  board_.RegisterCall<Handle>(method.peer_method, serve,
-                              {.place = Place::kGroupLeader, .group = std::move(route.group), .repeatable = resends});
+  board_.RegisterCall<Handle>(method.peer_method, serve, {.place = Place::kGroupLeader, .group = std::move(route.group)});
 }
 
 template <typename Handle, typename OwnRequest, typename Merge>

@@ -11,12 +11,12 @@ constexpr int kRoundsMax = 3;
 
 }  // namespace
 
-Status CheckHasLeader(const MemberContext& member, const groups::PartitionId& partition) {
+Status CheckHasLeader(const metadata::Image& image, const LeaderTable& leaders, const groups::PartitionId& partition) {
   const metadata::PartitionKey key{.topic = partition.topic, .partition = partition.partition};
-  const Result<GroupId> group = GroupOf(member.image(), key);
+  const Result<GroupId> group = GroupOf(image, key);
   if (!group.ok()) return group.status();
-  const Leader leader = member.leaders.Of(*group);
-  return leader.node.value() != 0 ? Status() : LeaderIsElsewhere(member.image(), key, leader);
+  const Leader leader = leaders.Of(*group);
+  return leader.node.value() != 0 ? Status() : LeaderIsElsewhere(image, key, leader);
 }
 
 void LagScan::Begin(std::vector<Position> positions) {
@@ -85,22 +85,22 @@ std::vector<LagScan::OffsetRequest> LagScan::AgesWanted() const {
 }
 
 void LagScan::SendRequests() {
-  const Caller self{.principal = "", .address = "", .deadline = member_.time.clock().Now() + kLagReadTimeout};
+  const Caller self{.principal = "", .address = "", .deadline = time_.clock().Now() + kLagReadTimeout};
   for (size_t i = 0; (done_ || i < kRequestsPerTick) && !requests_.empty(); ++i) {
     const OffsetRequest request = requests_.back();
     requests_.pop_back();
-    if (!CheckHasLeader(member_, request.partition).ok()) continue;
+    if (!CheckHasLeader(*metadata_.image(), leaders_, request.partition).ok()) continue;
     const uint64_t token = next_token_++;
     waiting_.emplace(token, request);
     ReadCall call{.partition = {.topic = request.partition.topic, .partition = request.partition.partition},
                   .start = partition::Latest{},
                   .max_bytes = 1,
-                  .deadline = member_.time.In(kLagReadTimeout)};
+                  .deadline = time_.In(kLagReadTimeout)};
     if (request.record) {
       call.start = *request.record;
-      member_.reads.Fetch(call, self, token, *this);
+      reads_.Fetch(call, self, token, *this);
     } else {
-      member_.reads.Locate(call, self, token, *this);
+      reads_.Locate(call, self, token, *this);
     }
   }
 }

@@ -17,7 +17,7 @@
 #include <utility>
 #include <vector>
 
-#include "server/broker/service/member_context.h"
+#include "server/broker/data/partition_reads.h"
 #include "server/coordinator/groups/poll_token.h"
 
 namespace flotilla::broker {
@@ -28,7 +28,7 @@ inline bool FoundOnlyGap(const partition::FetchResult& read) {
 }
 
 // NO_LEADER if this node knows of no leader of the partition. A read of its offsets would then only wait for its timeout.
-Status CheckHasLeader(const MemberContext& member, const groups::PartitionId& partition);
+Status CheckHasLeader(const metadata::Image& image, const LeaderTable& leaders, const groups::PartitionId& partition);
 
 class LagScan final : private ReadSink {
  public:
@@ -53,7 +53,9 @@ class LagScan final : private ReadSink {
     }
   };
 
-  explicit LagScan(const MemberContext& member) : member_(member) {}
+  // References outlive this.
+  LagScan(const TickClock& time, const metadata::MetadataMachine& metadata, const LeaderTable& leaders, PartitionReads& reads)
+      : time_(time), metadata_(metadata), leaders_(leaders), reads_(reads) {}
 
   // Require that no scan is running. After Begin the caller steps the scan.
   void Begin(std::vector<Position> positions);
@@ -80,7 +82,10 @@ class LagScan final : private ReadSink {
   void OnRead(uint64_t token, ReadAnswer answer) override;
   void Learn(const OffsetRequest& request, const ReadAnswer& answer);
 
-  const MemberContext member_;
+  const TickClock& time_;
+  const metadata::MetadataMachine& metadata_;
+  const LeaderTable& leaders_;
+  PartitionReads& reads_;
   int rounds_ = 0;  // 0: no scan is running
   std::vector<Position> positions_;
   std::function<void()> done_;                 // of Run

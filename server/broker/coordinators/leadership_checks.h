@@ -6,7 +6,8 @@
 #include <map>
 #include <vector>
 
-#include "server/broker/service/member_context.h"
+#include "raft/node/raft_host.h"
+#include "server/broker/data/dispatcher.h"
 
 namespace flotilla::broker {
 
@@ -14,7 +15,9 @@ class LeadershipChecks final : private raft::ReadSink {
  public:
   using Then = std::function<void(const Status&)>;
 
-  explicit LeadershipChecks(const MemberContext& member) : member_(member) {}
+  // References outlive this.
+  LeadershipChecks(raft::Executor& executor, raft::RaftHost& host, Replicas& replicas)
+      : executor_(executor), host_(host), replicas_(replicas) {}
 
   // Calls `then` in a later task: with OK if this node led in `term` at some moment after this call, else with NO_LEADER.
   void Confirm(GroupId group, Term term, Then then);
@@ -33,7 +36,9 @@ class LeadershipChecks final : private raft::ReadSink {
   void EndRound(GroupId group, bool confirmed);
   void OnRead(uint64_t token, const Status& status, LogIndex index) override;
 
-  const MemberContext member_;
+  raft::Executor& executor_;
+  raft::RaftHost& host_;
+  Replicas& replicas_;
   std::map<GroupId, Rounds> rounds_;
 };
 

@@ -22,11 +22,12 @@ Status FollowSubscription(const metadata::Image& image, const TopicTexts& topics
   return group->Follow(ShapesOf(image, wanted), now);
 }
 
-Status AuthorizePartition(const MemberContext& member, const std::string& principal, const groups::PartitionId& partition) {
-  if (!member.authorizer.Enforces(principal) || member.image().FindTopic(partition.topic) == nullptr) return {};
+Status AuthorizePartition(const metadata::Image& image, const Authorizer& authorizer, const std::string& principal,
+                          const groups::PartitionId& partition) {
+  if (!authorizer.Enforces(principal) || image.FindTopic(partition.topic) == nullptr) return {};
   const std::string id = partition.topic.ToString();
-  for (const security::Need& need : security::NeedsOf(member.image(), security::Action::kRead, {.name = "", .id = id})) {
-    FLOTILLA_RETURN_IF_ERROR(member.authorizer.Check(principal, need));
+  for (const security::Need& need : security::NeedsOf(image, security::Action::kRead, {.name = "", .id = id})) {
+    FLOTILLA_RETURN_IF_ERROR(authorizer.Check(principal, need));
   }
   return {};
 }

@@ -4,7 +4,7 @@
 #include <optional>
 #include <string>
 
-#include "server/broker/service/member_context.h"
+#include "server/broker/routing/authorizer.h"
 #include "server/coordinator/groups/group.h"
 #include "server/metadata/dead_letter_topics.h"
 #include "server/metadata/image.h"
@@ -25,7 +25,8 @@ SubscriptionMatch MatchSubscription(const metadata::Image& image, const TopicTex
 // Makes the group follow the caller's `topics` and its members' subscriptions. Errors as Group::Follow.
 Status FollowSubscription(const metadata::Image& image, const TopicTexts& topics, groups::Group* group, groups::Now now);
 // The principal may read the partition's topic. A topic that no longer exists passes.
-Status AuthorizePartition(const MemberContext& member, const std::string& principal, const groups::PartitionId& partition);
+Status AuthorizePartition(const metadata::Image& image, const Authorizer& authorizer, const std::string& principal,
+                          const groups::PartitionId& partition);
 
 // Returns the topics of the image that match the subscription `wanted`. A prefix matches no dead-letter topic, because a grant on the
 // prefix does not allow reading it.

@@ -2,12 +2,12 @@
 #pragma once
 
 #include <cstdint>
-#include <map>
 #include <optional>
 #include <string>
-#include <tuple>
 
 #include "server/broker/coordinators/coordinator_registry.h"
+#include "server/broker/coordinators/parked_calls.h"
+#include "server/broker/service/member_context.h"
 
 namespace flotilla::broker {
 
@@ -32,26 +32,13 @@ class ClassicWaits {
   size_t size() const { return waits_.size(); }
 
  private:
-  struct Key {
-    GroupId coordinator;
-    std::string group;
-    std::string member;
-    bool operator<(const Key& other) const {
-      return std::tie(coordinator, group, member) < std::tie(other.coordinator, other.group, other.member);
-    }
-  };
-  struct Entry {
-    Wait wait;
-    raft::Tick until = 0;
-  };
-
-  void MaybeRespond(const Key& key);
+  void MaybeRespond(PendingCall call);
   template <typename Response>
-  void RespondUnlessPending(const Key& key, const Result<Response>& response);
+  void RespondUnlessPending(PendingCall call, const Result<Response>& response);
 
   const MemberContext member_;
   CoordinatorRegistry& coordinators_;
-  std::map<Key, Entry> waits_;
+  ParkedCalls<Wait> waits_;  // by group
 };
 
 }  // namespace flotilla::broker

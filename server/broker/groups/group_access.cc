@@ -23,7 +23,7 @@ Status AuthorizeHeartbeat(const MemberContext& member, const std::string& princi
   const auto& topics = found->second.row.topics();
   Status status = AuthorizeSubscription(member, principal, group.name(), {topics.begin(), topics.end()});
   for (const groups::HeldPartition& held : group.HeldBy(member_id)) {
-    if (status.ok()) status = AuthorizePartition(member, principal, held.id);
+    if (status.ok()) status = AuthorizePartition(member.image(), member.authorizer, principal, held.id);
   }
   if (RefusalOf(status) != Refusal::kPermissionDenied || found->second.principal == principal) return status;
   // GetGroup shows the ids of members whose topics it hides.
@@ -38,7 +38,7 @@ Status AuthorizeHeartbeat(const MemberContext& member, const std::string& princi
 Status RemoveDeniedOffsets(const MemberContext& member, const std::string& principal, groups::PollToken* done) {
   Status denied;
   std::erase_if(done->offsets, [&](const auto& offset) {
-    Status status = AuthorizePartition(member, principal, offset.first);
+    Status status = AuthorizePartition(member.image(), member.authorizer, principal, offset.first);
     if (status.ok()) return false;
     denied = std::move(status);
     return true;

@@ -272,7 +272,7 @@ void GroupCalls::ResetTo(const ResetOffsetsCall& call, Coordinator& coordinator,
     if (!request.validate_only()) now_there->ResetTo(partition, state.result.start_offset, coordinator.now());
   }
   if (!request.validate_only() && !found.empty()) now_there->RemoveAllKafkaMembers("the committed offsets were reset", coordinator.now());
-  polls_.EndAllOf(request.group());
+  polls_.EndAllOf(coordinator.group(), request.group());
   OnGroupChanged(coordinator.group(), request.group());
   coordinator.WhenWritten(call.Responder(response));
 }
@@ -283,7 +283,7 @@ void GroupCalls::ServeDelete(const DeleteGroupCall& call, Coordinator& coordinat
   if (group == nullptr) return call.Fail(NoSuchGroup(name));
   if (!call.request().force() && !group->members().empty()) return call.Fail(ForceRequired(*group));
   coordinator.groups().Delete(name);
-  polls_.EndAllOf(name);
+  polls_.EndAllOf(coordinator.group(), name);
   OnGroupChanged(coordinator.group(), name);
   coordinator.WhenWritten(call.Responder(v1::DeleteGroupResponse()));
 }
@@ -358,7 +358,7 @@ void GroupCalls::Describe(const GetGroupCall& call, Coordinator& coordinator) {
   if (!call.request().with_lag()) return coordinator.WhenWritten(call.Responder(response));
   std::vector<OffsetLookup> offsets;
   for (v1::GroupPartition& row : *response.mutable_partitions()) {
-    if (const Status led = CheckHasLeader(member_, PartitionIdOf(row)); !led.ok()) {
+    if (const Status led = CheckHasLeader(member_.image(), member_.leaders, PartitionIdOf(row)); !led.ok()) {
       *row.mutable_lag_error() = ToError(led);
       continue;
     }

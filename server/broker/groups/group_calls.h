@@ -17,6 +17,7 @@
 #include "server/broker/groups/joins.h"
 #include "server/broker/groups/polls.h"
 #include "server/broker/groups/topic_regex.h"
+#include "server/broker/service/member_context.h"
 
 namespace flotilla::broker {
 

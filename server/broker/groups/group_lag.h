@@ -18,6 +18,7 @@
 
 #include "server/broker/coordinators/coordinator_registry.h"
 #include "server/broker/coordinators/lag_scan.h"
+#include "server/broker/service/member_context.h"
 
 namespace flotilla::v1 {
 class GroupSummary;
@@ -54,7 +55,10 @@ struct GroupLags {
 class GroupLagWatch {
  public:
   GroupLagWatch(const MemberContext& member, CoordinatorRegistry& coordinators)
-      : member_(member), coordinators_(coordinators), lags_(std::make_shared<const GroupLags>()), scan_(member) {}
+      : member_(member),
+        coordinators_(coordinators),
+        lags_(std::make_shared<const GroupLags>()),
+        scan_(member.time, member.metadata, member.leaders, member.reads) {}
 
   void Tick();
   const std::shared_ptr<const GroupLags>& lags() const { return lags_; }

@@ -4,6 +4,7 @@
 #include <string>
 
 #include "server/broker/coordinators/coordinator_registry.h"
+#include "server/broker/service/member_context.h"
 
 namespace flotilla::broker {
 

@@ -67,7 +67,7 @@ Result<groups::TokenVerdict> GroupParticipant::CheckToken(Coordinator& coordinat
         .With("field", "done");
   }
   for (const auto& [partition, position] : commit.token.offsets) {
-    FLOTILLA_RETURN_IF_ERROR(AuthorizePartition(member_, commit.principal, partition));
+    FLOTILLA_RETURN_IF_ERROR(AuthorizePartition(member_.image(), member_.authorizer, commit.principal, partition));
   }
   const groups::Group* group = FindCurrentGroup(coordinators_, coordinator, commit.group);
   if (group != nullptr) return WithTopicName(group->CheckToken(commit.member, commit.token), member_, commit.token);

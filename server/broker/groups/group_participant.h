@@ -19,6 +19,7 @@
 #include "flotilla/internal/v1/transaction_state.pb.h"
 #include "server/broker/coordinators/coordinator_registry.h"
 #include "server/broker/groups/group_transactions.h"
+#include "server/broker/service/member_context.h"
 
 namespace flotilla::broker {
 

@@ -52,15 +52,10 @@ void Joins::Serve(const JoinGroupCall& call, bool synced, Coordinator& coordinat
   const bool first = known == nullptr || !known->members().contains(request.member());
   if (asked.nothing_there && first) return call.Fail(NoSuchTopic(*asked.missing));
 
-  Join join{.group = request.group(),
-            .call = CallOf(request, *client),
-            .start = request.start(),
-            .caller = *client,
-            .coordinator = coordinator.group(),
-            .response = {},
-            .until = coordinators_.WaitUntil(call, WaitOf(request))};
+  JoinState join{.call = CallOf(request, *client), .start = request.start(), .caller = *client, .response = {}};
   for (const auto& [partition, epoch] : join.call.reads) {
-    if (Status status = AuthorizePartition(member_, client->principal, partition); !status.ok()) return call.Fail(status);
+    if (Status status = AuthorizePartition(member_.image(), member_.authorizer, client->principal, partition); !status.ok())
+      return call.Fail(status);
   }
   join.caller.require_leader = false;  // it applied to the coordinator only
   if (asked.missing) AddMissing(*asked.missing, join.response.mutable_notices());
@@ -78,8 +73,9 @@ void Joins::Serve(const JoinGroupCall& call, bool synced, Coordinator& coordinat
   join.notified_revoked = group.members().at(request.member()).notified_revoked;
   const bool reads_revoked = std::any_of(join.notified_revoked.begin(), join.notified_revoked.end(),
                                          [&join](const PartitionId& revoked) { return join.call.reads.contains(revoked); });
-  if (reads_revoked) join.until = std::min(join.until, member_.time.In(kResendRevocationAfter));
-  joins_.emplace(call, std::move(join));
+  const Duration wait = reads_revoked ? std::min(WaitOf(request), kResendRevocationAfter) : WaitOf(request);
+  joins_.Park(call, {.coordinator = coordinator.group(), .subject = request.group(), .until = coordinators_.WaitUntil(call, wait)},
+              std::move(join));
   if (changed) coordinators_.NoteChange(coordinator.group(), request.group());
   MaybeAnswer(call);
 }
@@ -92,14 +88,13 @@ bool Joins::IsReadable(const Join& join, const HeldPartition& held) const {
 }
 
 void Joins::MaybeAnswer(PendingCall call) {
-  const auto found = joins_.find(call);
-  if (found == joins_.end() || found->second.ending || found->second.searching) return;
-  Join& join = found->second;
+  if (const Join* found = joins_.Find(call); found == nullptr || found->ending || found->searching) return;
+  Join& join = joins_.at(call);
   const std::string& member = join.call.from.member;
   Coordinator& coordinator = coordinators_.CoordinatorOf(join.coordinator);
-  Group* group = coordinator.ready() ? coordinator.groups().Find(join.group) : nullptr;
+  Group* group = coordinator.ready() ? coordinator.groups().Find(join.subject) : nullptr;
   if (group == nullptr) return End(call, {}, nullptr);  // the group was deleted; the next call creates it again
-  if (Status status = group->CheckNotDeparted(member); !status.ok()) return Fail(call, status);
+  if (Status status = group->CheckNotDeparted(member); !status.ok()) return joins_.Fail(call, status);
   group->Grant(member, coordinator.now());
   if (group->changed()) coordinator.WriteSoon();
   const std::vector<HeldPartition> held = group->HeldBy(member);
@@ -116,14 +111,12 @@ void Joins::Search(PendingCall call, const std::vector<HeldPartition>& held) {
   join.searching = true;
   join.search_at = member_.time.In(kSearchAgainAfter);
   resolver_.Find({.coordinator = join.coordinator,
-                  .group = join.group,
+                  .group = join.subject,
                   .start = join.start,
                   .caller = join.caller,
                   .deadline = member_.time.In(kSearchTimeout)},
                  held, [this, call] {
-                   const auto found = joins_.find(call);
-                   if (found == joins_.end()) return;
-                   found->second.searching = false;
+                   if (Join* searched = joins_.Find(call)) searched->searching = false;
                    MaybeAnswer(call);
                  });
 }
@@ -144,7 +137,7 @@ void Joins::End(PendingCall call, const std::vector<HeldPartition>& held, Group*
   Join& join = joins_.at(call);
   join.ending = true;
   v1::JoinGroupResponse& response = join.response;
-  join.caller.group = join.group;
+  join.caller.group = join.subject;
   std::set<PartitionId> revoked;
   for (const HeldPartition& partition : held) {
     if (!IsReadable(join, partition)) continue;
@@ -170,48 +163,27 @@ void Joins::End(PendingCall call, const std::vector<HeldPartition>& held, Group*
     }
   }
   coordinators_.CoordinatorOf(join.coordinator).WhenConfirmed([this, call](const Status& status) {
-    const auto found = joins_.find(call);
-    if (found == joins_.end()) return;
-    if (!status.ok()) return Fail(call, status);
-    call.RespondBytes(joins_.extract(found).mapped().response.SerializeAsString());
+    if (!status.ok()) return joins_.Fail(call, status);
+    if (joins_.Find(call) != nullptr) call.RespondBytes(joins_.Unpark(call).response.SerializeAsString());
   });
 }
 
-void Joins::Fail(PendingCall call, const Status& status) {
-  joins_.erase(call);
-  call.Fail(status);
-}
-
-std::vector<PendingCall> Joins::Find(const std::function<bool(const Join&)>& which) const {
-  std::vector<PendingCall> found;
-  for (const auto& [call, join] : joins_) {
-    if (which(join)) found.push_back(call);
-  }
-  return found;
-}
-
 void Joins::OnDropped(GroupId group, const Status& why) {
-  for (const PendingCall call : Find([group](const Join& join) { return join.coordinator == group; })) Fail(call, why);
+  for (const PendingCall call : joins_.Of(group)) joins_.Fail(call, why);
 }
 
 void Joins::OnGroupChanged(GroupId group, const std::string& name) {
-  for (const PendingCall call : Find([&](const Join& join) { return join.coordinator == group && join.group == name; })) MaybeAnswer(call);
-}
-
-void Joins::Reauthorize() {
-  std::map<PendingCall, Status> denied;
-  for (const auto& [call, join] : joins_) {
-    Status status = AuthorizeSubscription(member_, join.caller.principal, join.group, join.call.from.topics);
-    if (!status.ok()) denied.emplace(call, std::move(status));
-  }
-  for (const auto& [call, status] : denied) Fail(call, status);
+  for (const PendingCall call : joins_.On(group, name)) MaybeAnswer(call);
 }
 
 void Joins::Tick() {
-  if (std::exchange(authorized_at_, member_.image().version) != member_.image().version) Reauthorize();
+  const auto authorize = [this](const Join& join) {
+    return AuthorizeSubscription(member_, join.caller.principal, join.subject, join.call.from.topics);
+  };
+  for (const auto& [call, denial] : joins_.NewlyDenied(member_.image().version, authorize)) joins_.Fail(call, denial);
   const raft::Tick now = member_.time.now();
   const auto due = [now](const Join& join) { return join.until <= now || (join.search_at != 0 && join.search_at <= now); };
-  for (const PendingCall call : Find(due)) MaybeAnswer(call);
+  for (const PendingCall call : joins_.Where(due)) MaybeAnswer(call);
 }
 
 }  // namespace flotilla::broker

@@ -5,13 +5,12 @@
 #pragma once
 
 #include <cstdint>
-#include <functional>
-#include <map>
 #include <set>
 #include <string>
 #include <vector>
 
 #include "flotilla/v1/group.pb.h"
+#include "server/broker/coordinators/parked_calls.h"
 #include "server/broker/groups/offset_resolver.h"
 
 namespace flotilla::broker {
@@ -31,21 +30,19 @@ class Joins {
   size_t size() const { return joins_.size(); }
 
  private:
-  struct Join {
-    std::string group;
+  struct JoinState {
     groups::JoinCall call;
     v1::StartPosition start;
     Caller caller;
-    GroupId coordinator;
     // The partitions that an earlier response reported as revoked.
     std::set<groups::PartitionId> notified_revoked;
     v1::JoinGroupResponse response;  // without partitions
-    raft::Tick until = 0;
     // Whether start offsets are being looked up, and when the next lookup may start.
     bool searching = false;
     raft::Tick search_at = 0;
     bool ending = false;  // the response waits for the write and the leadership check
   };
+  using Join = ParkedCalls<JoinState>::Entry;  // its subject is the group
 
   void Serve(const JoinGroupCall& call, bool synced, Coordinator& coordinator);
   // Responds if the assignment has changed or the wait has ended.
@@ -54,11 +51,6 @@ class Joins {
   bool AssignmentChanged(const Join& join, const std::vector<groups::HeldPartition>& held) const;
   // Responds once the state is committed and leadership is confirmed.
   void End(PendingCall call, const std::vector<groups::HeldPartition>& held, groups::Group* group);
-  void Fail(PendingCall call, const Status& status);
-  // Fails the pending calls whose caller has lost a permission.
-  void Reauthorize();
-  // Returns the calls of the matching joins. Callers iterate over these, because handling one join may end others.
-  std::vector<PendingCall> Find(const std::function<bool(const Join&)>& which) const;
   // Whether the client can read the partition: it has a committed offset, and this node knows the topic. A pending offset holds back a
   // client that is not reading the partition yet.
   bool IsReadable(const Join& join, const groups::HeldPartition& held) const;
@@ -66,8 +58,7 @@ class Joins {
   const MemberContext member_;
   CoordinatorRegistry& coordinators_;
   OffsetResolver& resolver_;
-  std::map<PendingCall, Join> joins_;
-  LogIndex authorized_at_;  // version of the metadata
+  ParkedCalls<JoinState> joins_;
 };
 
 }  // namespace flotilla::broker

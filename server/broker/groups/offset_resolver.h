@@ -11,6 +11,7 @@
 
 #include "flotilla/v1/group.pb.h"
 #include "server/broker/coordinators/coordinator_registry.h"
+#include "server/broker/service/member_context.h"
 
 namespace flotilla::broker {
 

@@ -86,7 +86,8 @@ void Polls::Serve(const PollCall& call, bool synced, Coordinator& coordinator) {
   const Result<groups::PollToken> done = groups::DecodePollToken(request.done());
   if (!done.ok()) return call.Fail(done.status());
   for (const auto& [partition, offset] : done->offsets) {
-    if (Status status = AuthorizePartition(member_, caller->principal, partition); !status.ok()) return call.Fail(status);
+    if (Status status = AuthorizePartition(member_.image(), member_.authorizer, caller->principal, partition); !status.ok())
+      return call.Fail(status);
   }
   const SubscriptionMatch asked = MatchSubscription(member_.image(), request.topics());
   if (asked.missing && !synced) {
@@ -105,19 +106,16 @@ void Polls::Serve(const PollCall& call, bool synced, Coordinator& coordinator) {
   coordinator.WriteSoon();  // the write runs while the partitions are fetched
   if (!grant.ok()) return call.Fail(grant.status());
 
-  Poll& poll = polls_[call];
-  poll.request = call.shared_request();
-  poll.caller = client;
+  const raft::Tick until = coordinators_.WaitUntil(call, WaitOf(request));
+  Poll& poll = polls_.Park(call, {.coordinator = coordinator.group(), .subject = request.group(), .until = until},
+                           {.request = call.shared_request(), .caller = client, .grant = *std::move(grant)});
   poll.caller.group = request.group();
   poll.caller.require_leader = false;  // it applied to the coordinator only
-  poll.coordinator = coordinator.group();
-  poll.grant = *std::move(grant);
-  poll.until = coordinators_.WaitUntil(call, WaitOf(request));
   if (asked.missing) AddMissing(*asked.missing, poll.response.mutable_notices());
   EndOthersOf(call, poll);
   resolver_.FollowRecoveries(poll.grant.partitions, &group, now, poll.response.mutable_notices());
   coordinators_.NoteChange(coordinator.group(), request.group());
-  if (polls_.contains(call)) ResolveOffsets(call, polls_.at(call));
+  if (const Poll* parked = polls_.Find(call)) ResolveOffsets(call, *parked);
 }
 
 void Polls::ResolveOffsets(PendingCall call, const Poll& poll) {
@@ -127,21 +125,16 @@ void Polls::ResolveOffsets(PendingCall call, const Poll& poll) {
                                       .caller = poll.caller,
                                       .deadline = std::max(poll.until, member_.time.In(kAfterError))};
   resolver_.Find(search, poll.grant.partitions, [this, call] {
-    const auto found = polls_.find(call);
-    if (found != polls_.end() && found->second.stage == Stage::kResolvingOffsets) Read(call);
+    if (const Poll* found = polls_.Find(call); found != nullptr && found->stage == Stage::kResolvingOffsets) Read(call);
   });
 }
 
 // A member has at most one pending poll.
 void Polls::EndOthersOf(PendingCall call, const Poll& poll) {
-  std::vector<PendingCall> others;
-  for (const auto& [other, waiting] : polls_) {
-    if (other != call && waiting.stage != Stage::kEnding && waiting.request->group() == poll.request->group() &&
-        waiting.request->member() == poll.request->member()) {
-      others.push_back(other);
-    }
+  for (const PendingCall other : polls_.On(poll.coordinator, poll.subject)) {
+    const Poll& waiting = polls_.at(other);
+    if (other != call && waiting.stage != Stage::kEnding && waiting.request->member() == poll.request->member()) End(other);
   }
-  for (const PendingCall other : others) End(other);
 }
 
 v1::PollNotice& Polls::Notice(Poll* poll, v1::PollNoticeKind kind, const PartitionId& partition) {
@@ -246,9 +239,8 @@ void Polls::Fetch(PendingCall call, const std::vector<PollRead>& reads, Duration
 }
 
 void Polls::OnFetched(PendingCall call, Result<FetchAnswer> answer) {
-  const auto found = polls_.find(call);
-  if (found == polls_.end()) return;
-  Poll& poll = found->second;
+  if (polls_.Find(call) == nullptr) return;
+  Poll& poll = polls_.at(call);
   if (!answer.ok()) return Fail(call, answer.status());
   groups::Group* group = GroupOf(poll);
   if (group == nullptr) return End(call);
@@ -406,9 +398,8 @@ void Polls::Compose(PendingCall call, FetchAnswer answer) {
 }
 
 void Polls::OnComposed(PendingCall call, const Composed& composed) {
-  const auto found = polls_.find(call);
-  if (found == polls_.end()) return;
-  Poll& poll = found->second;
+  if (polls_.Find(call) == nullptr) return;
+  Poll& poll = polls_.at(call);
   groups::Group* group = GroupOf(poll);
   if (group == nullptr) return End(call);
   if (composed.too_large) {
@@ -442,7 +433,7 @@ void Polls::End(PendingCall call) {
   poll.stage = Stage::kEnding;
   Coordinator& coordinator = coordinators_.CoordinatorOf(poll.coordinator);
   coordinator.WhenWritten([this, call](const Status& status) {
-    if (!polls_.contains(call)) return;
+    if (polls_.Find(call) == nullptr) return;
     if (!status.ok()) return Fail(call, status);
     Answer(call);
   });
@@ -463,32 +454,23 @@ void Polls::Answer(PendingCall call) {
   }
   poll.response.set_token(groups::Encode(poll.grant.token));
   std::string bytes = poll.response.SerializeAsString() + poll.records;
-  polls_.erase(call);
+  polls_.Unpark(call);
   call.RespondBytes(std::move(bytes));
 }
 
 void Polls::Fail(PendingCall call, const Status& status) {
-  const auto found = polls_.find(call);
-  if (found == polls_.end()) return;
-  if (found->second.stage == Stage::kReading) fetches_.Cancel(found->second.fetch);
-  polls_.erase(found);
-  call.Fail(status);
+  if (const Poll* poll = polls_.Find(call); poll != nullptr && poll->stage == Stage::kReading) fetches_.Cancel(poll->fetch);
+  polls_.Fail(call, status);
 }
 
-void Polls::EndAllOf(const std::string& group) {
-  std::vector<PendingCall> waiting;
-  for (const auto& [call, poll] : polls_) {
-    if (poll.request->group() == group && poll.stage != Stage::kEnding) waiting.push_back(call);
+void Polls::EndAllOf(GroupId coordinator, const std::string& group) {
+  for (const PendingCall call : polls_.On(coordinator, group)) {
+    if (polls_.at(call).stage != Stage::kEnding) End(call);
   }
-  for (const PendingCall call : waiting) End(call);
 }
 
 void Polls::OnDropped(GroupId group, const Status& why) {
-  std::vector<PendingCall> lost;
-  for (const auto& [call, poll] : polls_) {
-    if (poll.coordinator == group) lost.push_back(call);
-  }
-  for (const PendingCall call : lost) Fail(call, why);
+  for (const PendingCall call : polls_.Of(group)) Fail(call, why);
 }
 
 bool Polls::ShouldPollAgain(const Poll& poll, const groups::Group& group) {
@@ -497,46 +479,41 @@ bool Polls::ShouldPollAgain(const Poll& poll, const groups::Group& group) {
 }
 
 void Polls::OnGroupChanged(GroupId coordinator, const std::string& name) {
-  std::vector<PendingCall> unsettled;
-  for (auto& [call, poll] : polls_) {
-    if (poll.coordinator != coordinator || poll.request->group() != name) continue;
+  for (const PendingCall call : polls_.On(coordinator, name)) {
+    const Poll& poll = polls_.at(call);
     if (poll.stage != Stage::kReading && poll.stage != Stage::kWaiting) continue;
-    const groups::Group* group = GroupOf(poll);
-    if (group == nullptr || ShouldPollAgain(poll, *group)) unsettled.push_back(call);
+    if (const groups::Group* group = GroupOf(poll); group == nullptr || ShouldPollAgain(poll, *group)) End(call);
   }
-  for (const PendingCall call : unsettled) End(call);
-}
-
-void Polls::Reauthorize() {
-  std::map<PendingCall, Status> denied;
-  for (const auto& [call, poll] : polls_) {
-    const auto& topics = poll.request->topics();
-    Status status = AuthorizeSubscription(member_, poll.caller.principal, poll.request->group(), {topics.begin(), topics.end()});
-    if (!status.ok()) denied.emplace(call, std::move(status));
-  }
-  for (const auto& [call, status] : denied) Fail(call, status);
 }
 
 void Polls::Tick() {
-  if (std::exchange(authorized_at_, member_.image().version) != member_.image().version) Reauthorize();
+  const auto authorize = [this](const Poll& poll) {
+    const auto& topics = poll.request->topics();
+    return AuthorizeSubscription(member_, poll.caller.principal, poll.subject, {topics.begin(), topics.end()});
+  };
+  for (const auto& [call, denial] : polls_.NewlyDenied(member_.image().version, authorize)) Fail(call, denial);
   fetches_.Tick();
   if (clear_backlogs_at_ <= member_.time.now()) {
     backlogs_.Clear();
     clear_backlogs_at_ = member_.time.In(kBacklogsKept);
   }
-  std::vector<PendingCall> over;
-  for (const auto& [call, poll] : polls_) {
-    if (poll.stage == Stage::kReading && !poll.narrow.empty() && poll.narrow_until <= member_.time.now()) {
-      // An unresponsive leader must not delay the member's other partitions.
-      fetches_.Cancel(poll.fetch);
-      backlogs_.Forget(poll.narrow);
-      FetchAll(call);
-    }
-    // A fetch that outlasts its wait has found no leader for any partition.
-    const raft::Tick until = poll.stage == Stage::kReading ? poll.until + member_.time.Ticks(kAfterError) : poll.until;
-    if ((poll.stage == Stage::kWaiting || poll.stage == Stage::kReading) && until <= member_.time.now()) over.push_back(call);
+  const raft::Tick now = member_.time.now();
+  // An unresponsive leader must not delay the member's other partitions.
+  const auto is_stalled = [now](const Poll& poll) {
+    return poll.stage == Stage::kReading && !poll.narrow.empty() && poll.narrow_until <= now;
+  };
+  for (const PendingCall call : polls_.Where(is_stalled)) {
+    const Poll& poll = polls_.at(call);
+    fetches_.Cancel(poll.fetch);
+    backlogs_.Forget(poll.narrow);
+    FetchAll(call);
   }
-  for (const PendingCall call : over) End(call);
+  for (const PendingCall call : polls_.Due(now)) {
+    const Poll& poll = polls_.at(call);
+    // A fetch that outlasts its wait has found no leader for any partition.
+    const bool overdue = poll.stage == Stage::kReading && poll.until + member_.time.Ticks(kAfterError) <= now;
+    if (overdue || poll.stage == Stage::kWaiting) End(call);
+  }
 }
 
 }  // namespace flotilla::broker

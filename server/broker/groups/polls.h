@@ -6,12 +6,12 @@
 #pragma once
 
 #include <cstdint>
-#include <map>
 #include <memory>
 #include <string>
 #include <vector>
 
 #include "flotilla/v1/group.pb.h"
+#include "server/broker/coordinators/parked_calls.h"
 #include "server/broker/data/fetch_session.h"
 #include "server/broker/groups/backlogs.h"
 #include "server/broker/groups/offset_resolver.h"
@@ -29,7 +29,7 @@ class Polls final {
   void Begin(const PollCall& call);
 
   // Ends the group's pending polls after its offsets were reset or deleted, so that its members call again.
-  void EndAllOf(const std::string& group);
+  void EndAllOf(GroupId coordinator, const std::string& group);
   void OnDropped(GroupId group, const Status& why);
   void OnGroupChanged(GroupId coordinator, const std::string& name);
   void Tick();
@@ -42,15 +42,13 @@ class Polls final {
     kWaiting,  // without anything to read
     kEnding,   // the response is being built, or waits for the coordinator's write
   };
-  struct Poll {
+  struct PollState {
     std::shared_ptr<const v1::PollRequest> request;
     Caller caller;
-    GroupId coordinator;
     Stage stage = Stage::kResolvingOffsets;
     groups::PollGrant grant;
-    v1::PollResponse response;  // without token and records
-    std::string records;        // as fields of the response
-    raft::Tick until = 0;
+    v1::PollResponse response;                   // without token and records
+    std::string records;                         // as fields of the response
     std::vector<PollRead> reads;                 // in the order in which the answer is filled
     std::vector<groups::PartitionId> held_back;  // by pending offsets
     // If not empty, only these are being fetched. All partitions are fetched if these have not answered by `narrow_until`.
@@ -58,6 +56,7 @@ class Polls final {
     raft::Tick narrow_until = 0;
     uint64_t fetch = 0;  // its ticket
   };
+  using Poll = ParkedCalls<PollState>::Entry;  // its subject is the group
   struct Composed;
 
   void Serve(const PollCall& call, bool synced, Coordinator& coordinator);
@@ -81,8 +80,6 @@ class Polls final {
   void End(PendingCall call);
   void Answer(PendingCall call);
   void Fail(PendingCall call, const Status& status);
-  // Fails the pending polls whose caller has lost a permission.
-  void Reauthorize();
   void EndOthersOf(PendingCall call, const Poll& poll);
   static bool ShouldPollAgain(const Poll& poll, const groups::Group& group);
   groups::Group* GroupOf(const Poll& poll);
@@ -98,8 +95,7 @@ class Polls final {
   uint64_t next_fetch_ = 1;
   Backlogs backlogs_;
   raft::Tick clear_backlogs_at_ = 0;
-  std::map<PendingCall, Poll> polls_;
-  LogIndex authorized_at_;  // version of the metadata
+  ParkedCalls<PollState> polls_;
 };
 
 }  // namespace flotilla::broker

@@ -11,6 +11,7 @@
 #include "flotilla/internal/v1/path_state.pb.h"
 #include "server/broker/coordinators/leadership_checks.h"
 #include "server/broker/locks/lock_service.h"
+#include "server/broker/service/member_context.h"
 
 namespace flotilla::broker {
 

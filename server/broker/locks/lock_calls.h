@@ -14,6 +14,7 @@
 #include "server/broker/locks/local_copies.h"
 #include "server/broker/locks/lock_handler.h"
 #include "server/broker/locks/lock_waits.h"
+#include "server/broker/service/member_context.h"
 
 namespace flotilla::broker {
 

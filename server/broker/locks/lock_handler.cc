@@ -53,8 +53,6 @@ Result<GroupId> RaftGroupOf(const CoordinatorRegistry& coordinators, const Reque
   return coordinators.GroupForPath(PathOf(request));
 }
 
-Status NotLedHere() { return Status(Reason::kNoLeader, "this node is no longer the coordinator; retry shortly"); }
-
 void Count(const locks::Store& store, LockCounters* counters) {
   counters->sessions += store.rows().sessions.size();
   counters->keys += store.rows().keys.size();
@@ -98,14 +96,17 @@ CoordinatorRouter::Route<Call<Request, Response>> LockHandler::RouteToRule(Resul
 template <typename Query>
 void LockHandler::Await(const CallContext& context, std::string_view subject, const Query& query, Duration wait) {
   if (TryAnswer(context, query, wait <= Duration::zero())) return;
-  parked_[{context.coordinator.group(), std::string(subject)}].insert_or_assign(
-      context.call,
-      Parked{.query = query, .until = member_.time.In(std::min(wait, kLongPollTimeout)), .generation = context.coordinator.generation()});
+  const raft::Tick until = member_.time.In(std::min(wait, kLongPollTimeout));
+  parked_.Park(context.call, {.coordinator = context.coordinator.group(), .subject = std::string(subject), .until = until},
+               {.query = query});
 }
 
 LockHandler::LockHandler(const MemberContext& member, CoordinatorRegistry& coordinators, CoordinatorRouter& router,
                          std::function<uint64_t()> secret)
     : member_(member), coordinators_(coordinators), secret_(std::move(secret)) {
+  coordinators.AddDropListener([this](GroupId group, const Status& why) {
+    for (const PendingCall call : parked_.Of(group)) parked_.Fail(call, why);
+  });
   router.Register("CloseSession", RouteToRule(locks::CloseSession));
   router.Register("Unlock", RouteToRule(locks::Unlock));
   router.Register("ForceUnlock", RouteToRule(locks::ForceUnlock));
@@ -206,12 +207,12 @@ void LockHandler::Withdraw(const CallContext& context, const AcquireRequest& req
   const Status held = locks::HeldByOthers(context.coordinator.store(), PathOf(request));
   const std::optional<int64_t> freed = locks::Withdraw(context.coordinator.store(), request);
   // Ends this call's long poll, and those of other calls at the freed position. Their clients, if still connected, enqueue again.
-  std::erase_if(parked_[{context.coordinator.group(), request.lock().name()}], [&](const auto& entry) {
-    const auto* claimant = std::get_if<Claimant>(&entry.second.query);
-    if (claimant == nullptr || (claimant->request.call() != request.call() && claimant->position != freed)) return false;
-    Reply({.call = entry.first, .coordinator = context.coordinator, .decided_before = context.decided_before}, held);
-    return true;
-  });
+  for (const PendingCall call : parked_.On(context.coordinator.group(), request.lock().name())) {
+    const auto* claimant = std::get_if<Claimant>(&parked_.at(call).query);
+    if (claimant == nullptr || (claimant->request.call() != request.call() && claimant->position != freed)) continue;
+    parked_.Unpark(call);
+    Reply({.call = call, .coordinator = context.coordinator, .decided_before = context.decided_before}, held);
+  }
   Reply(context, std::string());
 }
 
@@ -247,15 +248,13 @@ bool LockHandler::TryAnswer(const CallContext& context, const ReadChangesRequest
   return true;
 }
 
-bool LockHandler::RetryParked(Coordinator& coordinator, PendingCall call, const Parked& parked) {
-  if (call.cancelled()) return true;
-  if (parked.generation != coordinator.generation()) {
-    member_.executor.Post([call] { call.Fail(NotLedHere()); });
-    return true;
-  }
+void LockHandler::RetryParked(PendingCall call) {
+  const auto& parked = parked_.at(call);
+  Coordinator& coordinator = coordinators_.CoordinatorOf(parked.coordinator);
   const CallContext context{.call = call, .coordinator = coordinator, .decided_before = coordinator.store().decided()};
   const bool last = parked.until <= member_.time.now();
-  return std::visit([&](const auto& query) { return TryAnswer(context, query, last); }, parked.query);
+  if (call.cancelled() || std::visit([&](const auto& query) { return TryAnswer(context, query, last); }, parked.query))
+    parked_.Unpark(call);
 }
 
 // --- Responses: always sent in a later task, so that no callback runs during an iteration over the parked queries.
@@ -286,9 +285,7 @@ void LockHandler::Advance(Coordinator& coordinator) {
 void LockHandler::Settle(Coordinator& coordinator) {
   for (std::set<std::string> touched = coordinator.store().TakeTouched(); !touched.empty(); touched = coordinator.store().TakeTouched()) {
     for (const std::string& subject : touched) {
-      const auto waiting = parked_.find({coordinator.group(), subject});
-      if (waiting == parked_.end()) continue;
-      std::erase_if(waiting->second, [&](const auto& entry) { return RetryParked(coordinator, entry.first, entry.second); });
+      for (const PendingCall call : parked_.On(coordinator.group(), subject)) RetryParked(call);
     }
   }
   if (coordinator.store().changed()) coordinator.WriteSoon();
@@ -296,14 +293,7 @@ void LockHandler::Settle(Coordinator& coordinator) {
 
 void LockHandler::Tick() {
   if (member_.image().feature_level() < feature::kLocks.level) return;
-  for (auto& [subject, waiting] : parked_) {
-    Coordinator& coordinator = coordinators_.CoordinatorOf(subject.first);
-    std::erase_if(waiting, [&](const auto& entry) {
-      const bool due = entry.second.until <= member_.time.now() || entry.second.generation != coordinator.generation();
-      return due && RetryParked(coordinator, entry.first, entry.second);
-    });
-  }
-  std::erase_if(parked_, [](const auto& entry) { return entry.second.empty(); });
+  for (const PendingCall call : parked_.Due(member_.time.now())) RetryParked(call);
   const bool sweep = sweep_at_ <= member_.time.now();
   if (sweep) sweep_at_ = member_.time.In(kSweepInterval);
   for (Coordinator* coordinator : coordinators_.Ready()) {

@@ -6,14 +6,15 @@
 
 #include <cstdint>
 #include <functional>
-#include <map>
 #include <string>
 #include <utility>
 #include <variant>
 
 #include "server/broker/coordinators/coordinator_registry.h"
+#include "server/broker/coordinators/parked_calls.h"
 #include "server/broker/locks/lock_counters.h"
 #include "server/broker/locks/lock_service.h"
+#include "server/broker/service/member_context.h"
 
 namespace flotilla::broker {
 
@@ -39,10 +40,7 @@ class LockHandler {
   // A long poll that waits for a change of a lock or a root.
   struct Parked {
     std::variant<Claimant, internal::v1::ReadLeaderRequest, internal::v1::ReadChangesRequest> query;
-    raft::Tick until;
-    uint64_t generation;  // of the coordinator
   };
-  using Subject = std::pair<GroupId, std::string>;
 
   template <typename Request>
   using Serve = std::function<void(const CallContext&, const Request&)>;
@@ -66,7 +64,7 @@ class LockHandler {
   bool TryAnswer(const CallContext& context, const Claimant& claimant, bool last);
   bool TryAnswer(const CallContext& context, const internal::v1::ReadLeaderRequest& request, bool last);
   bool TryAnswer(const CallContext& context, const internal::v1::ReadChangesRequest& request, bool last);
-  bool RetryParked(Coordinator& coordinator, PendingCall call, const Parked& parked);
+  void RetryParked(PendingCall call);
 
   void Advance(Coordinator& coordinator);
   // Retries the parked queries whose lock or root changed, and schedules the write.
@@ -77,7 +75,7 @@ class LockHandler {
   const MemberContext member_;
   CoordinatorRegistry& coordinators_;
   const std::function<uint64_t()> secret_;
-  std::map<Subject, std::map<PendingCall, Parked>> parked_;
+  ParkedCalls<Parked> parked_;
   raft::Tick sweep_at_ = 0;
   uint64_t sessions_lost_ = 0;
 };

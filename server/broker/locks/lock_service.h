@@ -20,7 +20,6 @@ inline constexpr CoordinatorService kLockService{.client_prefix = "/flotilla.v1.
                                                  .attempt_timeout_max = 2 * limits::kRepeatAfter,
                                                  .backoff = Duration::zero(),
                                                  .deadline_margin = Duration::zero(),
-                                                 .resends_within_attempt = false,
                                                  .keeps_unknown_outcome = true};
 
 }  // namespace flotilla::broker

@@ -13,6 +13,7 @@
 #include "server/broker/coordinators/coordinator_router.h"
 #include "server/broker/queues/queue_watch.h"
 #include "server/broker/queues/single_jobs.h"
+#include "server/broker/service/member_context.h"
 
 namespace flotilla::broker {
 

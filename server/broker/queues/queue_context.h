@@ -8,6 +8,7 @@
 #include <string>
 
 #include "server/broker/coordinators/coordinator_registry.h"
+#include "server/broker/service/member_context.h"
 #include "server/coordinator/queues/queue.h"
 #include "storage/base/bytes.h"
 

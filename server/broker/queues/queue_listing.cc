@@ -42,7 +42,7 @@ v1::ListQueuesResponse MergeQueuePages(size_t page_size, const std::vector<v1::L
 
 void QueueAdmin::Scan(PendingCall call, Coordinator& coordinator, std::vector<LagScan::Position> positions,
                       std::function<void(const LagScan&)> then) {
-  const auto scan = std::make_shared<LagScan>(member_);
+  const auto scan = std::make_shared<LagScan>(member_.time, member_.metadata, member_.leaders, member_.reads);
   scans_.emplace(call, scan);
   scan->Run(std::move(positions), [this, call, &coordinator, use = std::move(then)] {
     context_.coordinators.WhenReady(call, coordinator.group(),

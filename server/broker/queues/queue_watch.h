@@ -16,7 +16,9 @@ class QueueWatch {
  public:
   // References outlive this.
   QueueWatch(const QueueContext& context, const DeadLetterWriter& dead_letters)
-      : context_(context), dead_letters_(dead_letters), scan_(context.member) {}
+      : context_(context),
+        dead_letters_(dead_letters),
+        scan_(context.member.time, context.member.metadata, context.member.leaders, context.member.reads) {}
 
   void Tick();
   // What the latest scans have found.

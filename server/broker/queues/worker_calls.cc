@@ -76,7 +76,7 @@ Result<SettledOutcomes> WorkerCalls::Apply(PendingCall call, const google::proto
     if (!receipt.ok()) return receipt.status();
     const Uuid* topic = authorizes ? queue->TopicOf(*receipt) : nullptr;
     if (topic != nullptr && authorized.insert(*topic).second) {
-      FLOTILLA_RETURN_IF_ERROR(AuthorizePartition(member_, principal, {.topic = *topic, .partition = 0}));
+      FLOTILLA_RETURN_IF_ERROR(AuthorizePartition(member_.image(), member_.authorizer, principal, {.topic = *topic, .partition = 0}));
     }
     receipts.push_back(*receipt);
   }

@@ -12,6 +12,7 @@
 
 #include "flotilla/v1/queue.pb.h"
 #include "server/broker/queues/pending_takes.h"
+#include "server/broker/service/member_context.h"
 
 namespace flotilla::broker {
 

@@ -237,14 +237,14 @@ void CallBoard::PassOn(uint64_t id, const Leader& leader) {
   }
   Duration left = std::max<Duration>(around_.time.Until(call.deadline), around_.time.tick());
   // A leader that is frozen answers nobody, and another may have taken its place: what does no harm twice is asked for again.
-  if (call.method->repeatable(*call.request->message)) left = std::min(left, limits::kRepeatAfter);
+  if (call.resends()) left = std::min(left, limits::kRepeatAfter);
   CallNode(*node,
            {.method = call.method->name,
             .request = call.request->bytes,
             .principal = call.caller.principal,
             .client_address = call.caller.address,
             .timeout = left,
-            .retried = call.retried},
+            .retried = call.retried || call.resends()},
            [this, id](NodeResponse response) { OnPassedOn(id, std::move(response)); });
 }
 
@@ -294,7 +294,7 @@ void CallBoard::Refused(uint64_t id, const Status& status) {
   }
   const bool unknown = status.reason() == Reason::kOutcomeUnknown;
   call.maybe_applied |= unknown;
-  const bool again = MayRetry(status, call.method->repeatable(*call.request->message) ? Idempotence::kIdempotent : Idempotence::kNone);
+  const bool again = MayRetry(status, call.resends() ? Idempotence::kIdempotent : Idempotence::kNone);
   const bool in_time = call.deadline > around_.time.now();
   if (again && in_time && !call.forwarded && call.method->place != Place::kHere) {
     const Result<GroupId> group = GroupFor(call);

@@ -174,6 +174,9 @@ class CallBoard final : private LeaderWaitSink, public LeaderListener {
     std::string response;
     LogIndex version;
     raft::Tick version_by = raft::kNever;
+
+    // After a lost response. One that its sender retries has a single retry loop: the sender's.
+    bool resends() const { return !retried && method->repeatable(*request->message); }
   };
   class Sync;
 

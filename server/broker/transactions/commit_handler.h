@@ -14,6 +14,7 @@
 
 #include "server/broker/data/commit_writer.h"
 #include "server/broker/groups/group_transactions.h"
+#include "server/broker/service/member_context.h"
 #include "server/broker/transactions/job_commit.h"
 #include "server/broker/transactions/transaction_driver.h"
 

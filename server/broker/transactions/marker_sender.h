@@ -10,6 +10,7 @@
 #include "server/broker/coordinators/coordinator.h"
 #include "server/broker/data/marker_writer.h"
 #include "server/broker/groups/group_transactions.h"
+#include "server/broker/service/member_context.h"
 
 namespace flotilla::broker {
 

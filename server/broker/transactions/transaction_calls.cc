@@ -23,8 +23,7 @@ constexpr CoordinatorService kTransactionService{.client_prefix = "/flotilla.v1.
                                                  .peer_prefix = "/flotilla.internal.v1.TransactionService/",
                                                  .level = feature::kTransactions.level,
                                                  .feature = "a transaction",
-                                                 .attempt_timeout_max = transactions::limits::kTimeoutDefault,
-                                                 .resends_within_attempt = false};
+                                                 .attempt_timeout_max = transactions::limits::kTimeoutDefault};
 
 uint32_t LevelOfTransactionCommit(const internal::v1::RawCommitRequest& request) {
   return request.queue().empty() ? 0 : feature::kQueues.level;
@@ -109,12 +108,7 @@ TransactionCalls::TransactionCalls(const MemberContext& member, const Surroundin
 void TransactionCalls::Tick() {
   driver_.Tick();
   markers_.Tick();
-  std::vector<WaitingBegin> expired;
-  for (auto at = waiting_begins_.begin(); at != waiting_begins_.end();) {
-    const auto current = at++;
-    if (current->second.until <= member_.time.now()) expired.push_back(std::move(waiting_begins_.extract(current).mapped()));
-  }
-  for (const WaitingBegin& begin : expired) RetryBegin(begin);
+  for (const PendingCall call : waiting_begins_.Due(member_.time.now())) RetryBegin(call);
   router_.Tick();
 }
 
@@ -148,26 +142,31 @@ void TransactionCalls::OnProducerId(const InitTransactionsCall& call, const Resu
 }
 
 void TransactionCalls::Begin(const BeginCall& call, Coordinator& coordinator) {
-  TryBegin({.call = call, .until = registry_.WaitUntil(call, limits::kBeginWaitMax)}, coordinator);
+  TryBegin(call, registry_.WaitUntil(call, limits::kBeginWaitMax), coordinator);
 }
 
-void TransactionCalls::TryBegin(const WaitingBegin& begin, Coordinator& coordinator) {
+void TransactionCalls::TryBegin(const BeginCall& call, raft::Tick until, Coordinator& coordinator) {
   transactions::TransactionTable& table = coordinator.transactions();
-  const Result<v1::TransactionalProducer> producer = table.Begin(begin.call.request(), driver_.ClientOf(begin.call), driver_.now());
-  if (producer.ok()) return driver_.Respond(begin.call, coordinator, WithTransactionalProducer<v1::BeginResponse>(*producer));
-  const TransactionId previous{static_cast<uint64_t>(begin.call.request().previous_transaction_id())};
+  const Result<v1::TransactionalProducer> producer = table.Begin(call.request(), driver_.ClientOf(call), driver_.now());
+  if (producer.ok()) return driver_.Respond(call, coordinator, WithTransactionalProducer<v1::BeginResponse>(*producer));
+  const TransactionId previous{static_cast<uint64_t>(call.request().previous_transaction_id())};
   const bool waits = RefusalOf(producer.status()) == Refusal::kConcurrentTransactions &&
-                     table.store().awaiting_markers().contains(previous) && begin.until > member_.time.now();
-  if (!waits) return driver_.Respond(begin.call, coordinator, producer.status());
-  waiting_begins_.emplace(previous, begin);
+                     table.store().awaiting_markers().contains(previous) && until > member_.time.now();
+  if (!waits) return driver_.Respond(call, coordinator, producer.status());
+  waiting_begins_.Park(call, {.coordinator = coordinator.group(), .subject = std::to_string(previous.value()), .until = until},
+                       {.call = call});
 }
 
-void TransactionCalls::RetryBegin(const WaitingBegin& begin) {
-  driver_.WhenReady(begin.call, GroupFor(begin.call.request()), std::bind_front(&TransactionCalls::TryBegin, this, begin));
+void TransactionCalls::RetryBegin(PendingCall call) {
+  if (waiting_begins_.Find(call) == nullptr) return;
+  const auto waiting = waiting_begins_.Unpark(call);
+  driver_.WhenReady(call, waiting.coordinator, std::bind_front(&TransactionCalls::TryBegin, this, waiting.call, waiting.until));
 }
 
 void TransactionCalls::OnComplete(TransactionId id) {
-  for (size_t count = waiting_begins_.count(id); count > 0; --count) RetryBegin(waiting_begins_.extract(id).mapped());
+  const Result<GroupId> coordinator = registry_.GroupFor(CoordinatorPartitionOf(id));
+  if (!coordinator.ok()) return;
+  for (const PendingCall call : waiting_begins_.On(*coordinator, std::to_string(id.value()))) RetryBegin(call);
 }
 
 void TransactionCalls::End(const EndCall& call, Coordinator& coordinator) {

@@ -2,11 +2,12 @@
 #pragma once
 
 #include <cstdint>
-#include <map>
 #include <string>
 #include <vector>
 
 #include "server/broker/coordinators/coordinator_router.h"
+#include "server/broker/coordinators/parked_calls.h"
+#include "server/broker/service/member_context.h"
 #include "server/broker/transactions/commit_handler.h"
 #include "server/broker/transactions/coordinator_client.h"
 #include "server/broker/transactions/marker_sender.h"
@@ -45,7 +46,6 @@ class TransactionCalls final : public CallService {
   // A Begin that waits for the markers of the previous transaction.
   struct WaitingBegin {
     BeginCall call;
-    raft::Tick until = 0;
   };
   template <typename Handle>
   using Handler = void (TransactionCalls::*)(const Handle& call, Coordinator& coordinator);
@@ -63,8 +63,8 @@ class TransactionCalls final : public CallService {
   void OnProducerId(const InitTransactionsCall& call, const Result<std::string>& bytes);
   void InitWith(const InitTransactionsCall& call, uint64_t unused_producer_id, Coordinator& coordinator);
   void Begin(const BeginCall& call, Coordinator& coordinator);
-  void TryBegin(const WaitingBegin& begin, Coordinator& coordinator);
-  void RetryBegin(const WaitingBegin& begin);
+  void TryBegin(const BeginCall& call, raft::Tick until, Coordinator& coordinator);
+  void RetryBegin(PendingCall call);
   void OnComplete(TransactionId id);
   void End(const EndCall& call, Coordinator& coordinator);
 
@@ -84,7 +84,7 @@ class TransactionCalls final : public CallService {
   MarkerSender markers_;
   TransactionDriver driver_;
   CommitHandler commits_;
-  std::multimap<TransactionId, WaitingBegin> waiting_begins_;  // by the previous transaction
+  ParkedCalls<WaitingBegin> waiting_begins_;  // by the previous transaction
 };
 
 }  // namespace flotilla::broker

@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "server/broker/coordinators/coordinator_registry.h"
+#include "server/broker/service/member_context.h"
 #include "server/broker/transactions/marker_sender.h"
 #include "server/broker/transactions/transaction_counters.h"
 

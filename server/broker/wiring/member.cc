@@ -140,8 +140,15 @@ Member::Member(const BrokerOptions& options, const BrokerSurroundings& around, s
                      }),
       key_calls_(Context(), waits_),
       producer_calls_(Context(), decisions_),
+      leadership_checks_(around.executor, host_, replicas_),
       // Draws of its own, from a number that nobody else's come from.
-      coordinators_(Context(), options.lock_log, Random(Random(random).Next() ^ 0x67726f757073)),
+      coordinators_({.executor = around.executor,
+                     .time = time_,
+                     .metadata = machine_,
+                     .replicas = replicas_,
+                     .dispatcher = dispatcher_,
+                     .leadership = leadership_checks_},
+                    options.lock_log, Random(Random(random).Next() ^ 0x67726f757073)),
       group_calls_(Context(), coordinators_, around.readers),
       lock_calls_(Context(),
                   {.coordinators = coordinators_,
@@ -172,9 +179,8 @@ Member::Member(const BrokerOptions& options, const BrokerSurroundings& around, s
       clock_watch_(Context(), cluster_clock_),
       disk_space_gate_(Context(), options.disk.reserve_bytes, options.disk_space),
       log_watch_(Context()),
-      services_{&clock_watch_,       &topic_calls_,    &partition_calls_,  &cluster_calls_,   &consume_calls_,
-                &key_calls_,         &producer_calls_, &coordinators_,     &group_calls_,     &lock_calls_,
-                &transaction_calls_, &queue_calls_,    &membership_calls_, &disk_space_gate_, &log_watch_},
+      services_{&clock_watch_, &topic_calls_, &partition_calls_,   &cluster_calls_, &consume_calls_,    &key_calls_,       &producer_calls_,
+                &group_calls_, &lock_calls_,  &transaction_calls_, &queue_calls_,   &membership_calls_, &disk_space_gate_, &log_watch_},
       audit_writer_(MakeAuditWriter(ContextOfAccess())),
       access_services_{MakeLoginCalls(ContextOfAccess()), MakeSecurityCalls(ContextOfAccess()), MakeQuotaReports(ContextOfAccess()),
                        MakeAuditCalls(ContextOfAccess())},
@@ -484,6 +490,7 @@ void Member::Tick() {
   // How long does work wait that is posted now?
   const MonotonicTime posted = around_.clock.Now();
   around_.executor.Post([this, posted] { dispatcher_.stage_times().queue.Add(around_.clock.Now() - posted); });
+  coordinators_.Tick();
   for (CallService* service : services_) service->Tick();
   for (const auto& service : access_services_) service->Tick();
   audit_writer_->Tick();

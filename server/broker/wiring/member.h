@@ -217,6 +217,7 @@ class Member final : private metadata::MetadataListener, private LeaderListener,
   ConsumeCalls consume_calls_;
   KeyCalls key_calls_;
   ProducerCalls producer_calls_;
+  LeadershipChecks leadership_checks_;
   CoordinatorRegistry coordinators_;
   GroupCalls group_calls_;
   LockCalls lock_calls_;

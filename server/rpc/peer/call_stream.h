@@ -1,4 +1,4 @@
-// Forwards the idempotent calls of coordinators to one peer on a shared stream. A unary call costs a round trip more, and about as much CPU
+// Forwards idempotent calls to one peer on a shared stream. A unary call costs a round trip more, and about as much CPU
 // time as all the rest of a Take.
 //
 // A unary call can tell that a peer never saw it, and a call on a stream cannot. So only calls that are safe to repeat come here. A stream
