@@ -14,7 +14,6 @@ import json
 import os
 import pathlib
 import shutil
-import signal
 import socket
 import statistics
 import subprocess
@@ -27,6 +26,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.append(str(ROOT / "tests" / "support"))
 
 from ports import free_ports
+from processes import NodeProcess
 
 TICKS = os.sysconf("SC_CLK_TCK")
 
@@ -38,15 +38,15 @@ class Nodes:
         self.options = options
         self.directory = pathlib.Path(tempfile.mkdtemp(prefix="broker-bench.", dir=options.directory))
         self.ports = [free_ports(3) for _ in range(count)]
-        self.processes = [None] * count
-        seeds = ", ".join(f'"127.0.0.1:{peer}"' for _, peer, _ in self.ports)
-        for i, (client, peer, http) in enumerate(self.ports):
-            (self.directory / f"n{i}.yaml").write_text(
-                f"node: {{name: n{i}, data_dir: {self.directory}/d{i}}}\n"
-                f"cluster: {{name: bench, seeds: [{seeds}]}}\n"
-                f'listen: {{client: "127.0.0.1:{client}", peer: "127.0.0.1:{peer}", http: "127.0.0.1:{http}"}}\n'
-                f'storage: {{{getattr(options, "storage", "")}}}\n'
-            )
+        cluster = {"name": "bench", "seeds": "[" + ", ".join(f"127.0.0.1:{peer}" for _, peer, _ in self.ports) + "]"}
+        storage = dict(map(str.strip, each.split(":", 1)) for each in getattr(options, "storage", "").split(",") if each)
+        self.nodes = [NodeProcess(options.build / "server/flotillad", i, self.directory, ports, {"cluster": cluster, "storage": storage})
+                      for i, ports in enumerate(self.ports)]
+
+    @property
+    def processes(self):
+        """None for a node that was killed."""
+        return [node.process for node in self.nodes]
 
     def __enter__(self):
         for i in range(len(self.processes)):
@@ -62,23 +62,17 @@ class Nodes:
 
     def start(self, i):
         """Returns the seconds until it is ready."""
-        log = open(self.directory / f"n{i}.log", "ab")
-        size = log.tell()
         began = time.monotonic()
-        self.processes[i] = subprocess.Popen(
-            [self.options.build / "server/flotillad", "--config", self.directory / f"n{i}.yaml"], stderr=log, stdout=log
-        )
-        while b"ready status" not in (self.directory / f"n{i}.log").read_bytes()[size:]:
-            if self.processes[i].poll() is not None:
-                sys.exit(f"node {i} ended: see {self.directory}/n{i}.log")
+        self.nodes[i].start()
+        while "ready status" not in self.nodes[i].log_since_start():
+            if not self.nodes[i].running:
+                sys.exit(f"node {i} ended: {self.nodes[i].last_words()}")
             time.sleep(0.005)
         return time.monotonic() - began
 
     def kill(self, i):
-        if self.processes[i] is not None:
-            self.processes[i].send_signal(signal.SIGKILL)
-            self.processes[i].wait()
-            self.processes[i] = None
+        self.nodes[i].close()
+        self.nodes[i].process = None
 
     @property
     def brokers(self):

@@ -20,11 +20,11 @@ class EncryptedNodes(Nodes):
         folder = self.certificates = self.directory / "certs"
         self.cli("cert", "init", folder)
         self.cli("cert", "client", "app", "--dir", folder)
-        for i in range(len(self.ports)):
-            self.cli("cert", "node", f"n{i}", "--dir", folder)
-            files = f"ca: {folder}/ca.crt, crl: {folder}/ca.crl, cert: {folder}/n{i}.crt, key: {folder}/n{i}.key"
-            with open(self.directory / f"n{i}.yaml", "a") as config:
-                config.write(f"tls: {{mode: required, {files}}}\n")
+        for node in self.nodes:
+            name = f"node{node.number}"
+            self.cli("cert", "node", name, "--dir", folder)
+            files = {"ca": "ca.crt", "crl": "ca.crl", "cert": f"{name}.crt", "key": f"{name}.key"}
+            node.configure({"tls": {"mode": "required"} | {key: folder / file for key, file in files.items()}})
 
     def command(self, *arguments):
         folder = self.certificates

@@ -15,20 +15,19 @@ import contextlib
 import os
 import pathlib
 import re
-import signal
 import ssl
 import subprocess
 import tempfile
 import unittest.mock
-import urllib.request
 
 import confluent_kafka
 import confluent_kafka.admin
 
 from access_scene import AccessScene
 from kafka_wire import KafkaConnection
-from nodes import PATIENCE_S, SANITIZED, Cluster, check_for_sanitizer_reports, gateway_program, spawn, wait_until
+from nodes import PATIENCE_S, Cluster, gateway_program, wait_until
 from ports import free_ports
+from processes import Service
 from scene import ClusterTest
 from secured import Secured, run_cli, said
 
@@ -36,94 +35,34 @@ PRINTED_LOG_LINES = 40
 READY_LINE = re.compile(r"^flotilla-gateway is ready: .* broker_id=(\d+) ", re.MULTILINE)
 
 
-class Gateway:
-    """One flotilla-gateway. It keeps its ports when it is restarted."""
+class Gateway(Service):
+    """One flotilla-gateway."""
 
     def __init__(self, number, directory, brokers, *settings):
-        self.number = number
-        self.address, self.metrics_address = (f"127.0.0.1:{port}" for port in free_ports(2))
-        self.config_file = directory / f"gateway{number}.yaml"
-        self.log_file = directory / f"gateway{number}.log"
-        self.process = None
+        self.address, metrics_address = (f"127.0.0.1:{port}" for port in free_ports(2))
+        super().__init__("gateway", number, directory, metrics_address)
         self.broker_id = None
-        self._log_start = 0
-        self._ended_on_purpose = False
-        self._sections = {}
-        listeners = {"kafka": {"listen": self.address}, "metrics": {"listen": self.metrics_address}}
+        listeners = {"kafka": {"listen": self.address}, "metrics": {"listen": metrics_address}}
         self.configure({"cluster": {"brokers": brokers}, "groups": {"initial_rebalance_delay": "0s"}}, listeners, *settings)
 
-    def configure(self, *settings):
-        """Adds {section: {key: value}} for the next start. None removes a key."""
-        for part in settings:
-            for section, keys in part.items():
-                self._sections.setdefault(section, {}).update(keys)
-        lines = []
-        for section, keys in self._sections.items():
-            values = {key: str(value).lower() if isinstance(value, bool) else value for key, value in keys.items() if value is not None}
-            lines += [f"{section}:", *(f"  {key}: {value}" for key, value in values.items())] if values else []
-        self.config_file.write_text("\n".join(lines) + "\n")
-
-    @property
-    def running(self):
-        return self.process is not None and self.process.poll() is None
-
     def start(self, wait=True):
-        assert not self.running, f"gateway {self.number} is already running"
-        self._log_start = len(self.log())
-        self._ended_on_purpose = False
-        with open(self.log_file, "ab") as log:
-            self.process = spawn([gateway_program(), "--config", self.config_file], stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        self.launch(gateway_program())
         if wait:
             self.wait_until_ready()
 
     def wait_until_ready(self):
         def ready():
             self.check_alive()
-            return READY_LINE.search(self.log(), self._log_start)
+            return READY_LINE.search(self.log_since_start())
 
         self.broker_id = int(wait_until(f"gateway {self.number} is ready", ready)[1])
 
-    def stop(self):
-        """Sends SIGTERM and returns the exit code."""
-        self.process.send_signal(signal.SIGTERM)
-        return self.wait_for_exit()
-
-    def kill(self):
-        self.process.kill()
-        self.wait_for_exit()
-
     def wait_for_exit(self):
         self._ended_on_purpose = True
-        return self.process.wait(timeout=PATIENCE_S)
-
-    def log(self):
-        return self.log_file.read_text(errors="replace") if self.log_file.exists() else ""
+        return self.wait_for_its_end()
 
     def log_tail(self):
-        return "\n".join(self.log().splitlines()[-PRINTED_LOG_LINES:])
-
-    def get(self, path):
-        """The body of a page on the metrics port. Raises urllib.error.HTTPError unless the status is 200."""
-        without_proxy = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-        with without_proxy.open(f"http://{self.metrics_address}{path}", timeout=PATIENCE_S) as response:
-            return response.read().decode()
-
-    def metric(self, series):
-        """The value of 'name' or 'name{label="value"}', or None."""
-        found = re.search(rf"^{re.escape(series)} (\S+)$", self.get("/metrics"), re.MULTILINE)
-        return found and float(found[1])
-
-    def check_alive(self):
-        exited = self.process is not None and not self.running and not self._ended_on_purpose
-        assert not exited, f"gateway {self.number} exited with {self.process.returncode}:\n{self.log_tail()}"
-
-    def close(self):
-        if self.running:
-            if SANITIZED:  # leaks are reported only at a normal exit
-                self.stop()
-            else:
-                self.kill()
-        check_for_sanitizer_reports(self.log())
+        return self.last_words(PRINTED_LOG_LINES)
 
 
 class GatewayCluster(Cluster):

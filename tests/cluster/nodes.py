@@ -13,8 +13,6 @@ import contextlib
 import os
 import pathlib
 import shutil
-import signal
-import subprocess
 import sys
 import tempfile
 import time
@@ -26,12 +24,8 @@ sys.path.append(str(pathlib.Path(__file__).resolve().parent.parent / "support"))
 from calls import Client
 from flotilla.v1 import cluster_pb2
 from ports import free_ports
+from processes import PATIENCE_S, SANITIZED, NodeProcess, Place, check_for_sanitizer_reports, spawn  # noqa: F401 (also for the tests)
 
-# How long anything may take that should happen at once or after an election. Only failures wait so long.
-PATIENCE_S = float(os.environ.get("FLOTILLA_CLUSTER_PATIENCE_S", "30"))
-# The programs are built with sanitizers: nodes are ended in good order, because only then leaks are looked for.
-SANITIZED = os.environ.get("FLOTILLA_SANITIZED") == "1"
-_REPORTS = ("ERROR: AddressSanitizer", "ERROR: LeakSanitizer", "WARNING: ThreadSanitizer", ": runtime error: ")
 # What all data directories of a test program may take together: a scene that writes more is no quick test.
 DATA_BYTES_MAX = 4 << 30
 # Of each log that is kept.
@@ -58,12 +52,6 @@ def gateway_program():
     return _program("FLOTILLA_GATEWAY", "flotilla-gateway")
 
 
-def check_for_sanitizer_reports(log):
-    lines = log.splitlines()
-    for i, line in enumerate(lines):
-        assert not any(report in line for report in _REPORTS), "\n".join(lines[i : i + 60])
-
-
 def wait_until(what, holds, timeout_s=PATIENCE_S):
     """Returns what `holds()` returns once that is true. A call that fails counts as not yet."""
     deadline = time.monotonic() + timeout_s
@@ -80,11 +68,6 @@ def wait_until(what, holds, timeout_s=PATIENCE_S):
         time.sleep(0.02)
 
 
-def spawn(command, **options):
-    """A process that ends with this one. Never with a preexec_fn: Python then forks, and gRPC 1.51 may hang before a fork."""
-    return subprocess.Popen(["setpriv", "--pdeathsig", "KILL", *command], **options)
-
-
 def with_variables(**variables):
     """The wrapper of a place that has variables of its own."""
     return ["env", *(f"{name}={value}" for name, value in variables.items())]
@@ -95,78 +78,19 @@ def preload(library, **variables):
     return with_variables(LD_PRELOAD=library, **variables)
 
 
-class Place:
-    """Where a node runs. This one is here; others have a network or a disk of their own."""
-
-    host = "127.0.0.1"
-
-    def data_dir(self, directory, number):
-        return directory / f"node{number}"
-
-    def wrapper(self):
-        """The words before the command of a flotillad: programs that prepare its process, and then become it."""
-        return []
-
-
-class Node:
-    """One flotillad. `number` counts from 1 and is not necessarily its id in the cluster."""
+class Node(NodeProcess):
+    """A node with a gRPC client."""
 
     def __init__(self, number, directory, ports, seeds, cluster_name="test", settings=None, place=Place()):
-        self.number = number
-        self.place = place
-        self.client_port, self.peer_port, self.http_port = ports
-        self.address = f"{place.host}:{self.client_port}"
-        self.peer_address = f"{place.host}:{self.peer_port}"
-        self.data_dir = place.data_dir(directory, number)
-        self.config_file = directory / f"node{number}.yaml"
-        self.log_file = directory / f"node{number}.log"
-        self.process = None
+        cluster = {"name": cluster_name, "seeds": "[" + ", ".join(seeds) + "]"}
+        super().__init__(daemon(), number, directory, ports, {"cluster": cluster}, settings or {}, place=place)
         self._client = None
-        self._paused = False
-        self._ended_on_purpose = False
-        self.write_config(
-            {
-                "node": {"name": f"node{number}", "data_dir": self.data_dir},
-                "cluster": {"name": cluster_name, "seeds": "[" + ", ".join(seeds) + "]"},
-                "listen": {"client": self.address, "peer": self.peer_address, "http": f"{place.host}:{self.http_port}"},
-            },
-            settings or {},
-        )
-
-    def write_config(self, *parts):
-        """Sections of all parts, the later ones over the earlier ones."""
-        sections = {}
-        for part in parts:
-            for section, keys in part.items():
-                sections.setdefault(section, {}).update(keys)
-        self.config_file.write_text(
-            "".join(
-                f"{section}:\n" + "".join(f"  {key}: {value}\n" for key, value in keys.items())
-                for section, keys in sections.items()
-            )
-        )
-
-    @property
-    def running(self):
-        return self.process is not None and self.process.poll() is None
 
     @property
     def client(self):
         if self._client is None:
             self._client = Client(self.address)
         return self._client
-
-    def start(self):
-        assert not self.running, f"node {self.number} runs already"
-        self.data_dir.mkdir(exist_ok=True)
-        with open(self.log_file, "ab") as log:
-            self.process = spawn(
-                [*self.place.wrapper(), daemon(), "--config", self.config_file],
-                stdin=subprocess.DEVNULL,
-                stdout=log,
-                stderr=log,
-            )
-        self._paused = self._ended_on_purpose = False
 
     def wait_until_it_answers(self):
         def answers():
@@ -175,55 +99,11 @@ class Node:
 
         return wait_until(f"node {self.number} answers at {self.address}", answers)
 
-    def stop(self):
-        """SIGTERM; the exit code."""
-        self._ended_on_purpose = True
-        self.process.send_signal(signal.SIGTERM)
-        return self.wait_for_its_end()
-
-    def kill(self):
-        self._ended_on_purpose = True
-        self.process.kill()
-        self.process.wait()
-
-    def pause(self):
-        self.process.send_signal(signal.SIGSTOP)
-        self._paused = True
-
-    def resume(self):
-        if self._paused and self.running:
-            self.process.send_signal(signal.SIGCONT)
-        self._paused = False
-
-    def wait_for_its_end(self):
-        try:
-            return self.process.wait(timeout=PATIENCE_S)
-        except subprocess.TimeoutExpired:
-            raise AssertionError(f"node {self.number} does not end: {self.last_words()}") from None
-
-    def wipe(self):
-        assert not self.running
-        shutil.rmtree(self.data_dir)
-
-    def log(self):
-        return self.log_file.read_text(errors="replace") if self.log_file.exists() else ""
-
-    def last_words(self):
-        return "\n".join(self.log().splitlines()[-5:])
-
     def close(self):
-        """Ends it. AssertionError: a sanitizer found something, now or at any time before."""
         if self._client is not None:
             self._client.close()
             self._client = None
-        if SANITIZED and self.running:
-            self.resume()
-            self.stop()
-        if self.running:
-            self.process.kill()
-        if self.process is not None:
-            self.process.wait()
-        check_for_sanitizer_reports(self.log())
+        super().close()
 
 
 class Cluster:
@@ -312,9 +192,7 @@ class Cluster:
 
     def check_alive(self):
         for node in self.nodes:
-            assert (
-                node.process is None or node.running or node._ended_on_purpose
-            ), f"node {node.number} ended by itself with {node.process.returncode}: {node.last_words()}"
+            node.check_alive()
 
     def addresses(self, first=0):
         """All client addresses, beginning with that of nodes[first]."""

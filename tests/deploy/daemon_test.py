@@ -38,14 +38,14 @@ class NotifyTest(unittest.TestCase):
     def test_a_configuration_that_is_wrong_changes_nothing_and_everybody_can_see_it(self):
         with Daemon() as daemon:
             self.assertEqual(daemon.metric("flotilla_config_reload_success"), 1)
-            daemon.write_config("log:\n  level: loud\n")
+            daemon.configure({"log": {"level": "loud"}})
             daemon.process.send_signal(signal.SIGHUP)
             daemon.wait_to_hear("not reloaded")
             self.assertEqual(daemon.metric("flotilla_config_reload_success"), 0)
-            self.assertIn("reload_refused", daemon.log.read_text())
-            self.assertIn("log.level", daemon.log.read_text())
+            self.assertIn("reload_refused", daemon.log())
+            self.assertIn("log.level", daemon.log())
 
-            daemon.write_config("limits:\n  max_streams: 77\nlog:\n  verbosity: 1\n")
+            daemon.configure({"limits": {"max_streams": 77}, "log": {"level": None, "verbosity": 1}})
             daemon.process.send_signal(signal.SIGHUP)
             daemon.wait_to_hear("restart to apply limits.max_streams")
             self.assertEqual(daemon.metric("flotilla_config_reload_success"), 1)
@@ -102,7 +102,7 @@ class FailureTest(unittest.TestCase):
                 daemon.wait_to_hear("READY=1")
                 failed_at = daemon.metric('flotilla_last_failure_timestamp_seconds{reason="STORAGE_FAILED"}')
                 self.assertLess(abs(time.time() - failed_at), PATIENCE_S)
-                self.assertIn("last_failure", daemon.log.read_text())
+                self.assertIn("last_failure", daemon.log())
 
 
 class DevTest(unittest.TestCase):

@@ -16,6 +16,7 @@ import urllib.request
 from daemon import Daemon, FLOTILLA, FLOTILLAD, GATEWAY, PATIENCE_S, free_ports
 from files_test import DEPLOY, output
 from manual_test import commands_after
+from processes import spawn
 
 sys.path.append(str(DEPLOY / "man"))
 
@@ -36,8 +37,8 @@ class DevNode:
         if self.port != 0:  # or it would take port 9653
             arguments = ("--gateway-set", "http.listen=127.0.0.1:0", *arguments)
         with open(self._log, "w") as log:
-            self.process = subprocess.Popen(
-                ["setpriv", "--pdeathsig", "KILL", program, "--dev", "--gateway", "--gateway-port", str(self.port), *arguments],
+            self.process = spawn(
+                [program, "--dev", "--gateway", "--gateway-port", str(self.port), *arguments],
                 env={**os.environ, **listeners, "TMPDIR": str(directory)}, stdout=subprocess.PIPE, stderr=log, text=True)
 
     def __enter__(self):

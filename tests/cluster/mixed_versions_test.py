@@ -1,0 +1,73 @@
+"""A rolling upgrade from a released version: every kind of call works through every node, whichever version its coordinator runs.
+
+FLOTILLA_RELEASED_FLOTILLAD is the flotillad of that version. Without it the test is skipped.
+"""
+import os
+import subprocess
+import sys
+import unittest
+
+from load import Load
+from nodes import PATIENCE_S, Cluster, cli, daemon
+from open_transactions import TransactionalProducer
+from scene import main
+
+RELEASED = os.environ.get("FLOTILLA_RELEASED_FLOTILLAD")
+SKIPPED = 77
+# Each name has its own coordinator by its hash, so that both versions coordinate some.
+NAMES = [f"name{number}" for number in range(6)]
+
+
+class MixedVersionsTest(unittest.TestCase):
+    def flotilla(self, node, *arguments, typed=""):
+        done = subprocess.run([cli(), "-b", node.address, "--yes", *arguments], input=typed, capture_output=True, text=True,
+                              timeout=2 * PATIENCE_S, check=False)
+        self.assertEqual(done.returncode, 0, f"{arguments} through node {node.number}: {done.stderr}")
+        return done.stdout
+
+    def use_everything(self, node, step):
+        value = f"{step}-{node.number}"
+        node.client.create_topic(f"topic-{value}")
+        for name in NAMES:
+            producer = TransactionalProducer(node.client, name)
+            producer.begin()
+            self.assertFalse(producer.write("events", value.encode()).HasField("error"))
+            producer.end(commit=name == NAMES[-1])
+        for name in NAMES:
+            self.assertEqual(self.flotilla(node, "consume", "events", "--group", name, "--from", "start", "-n", "1").split(), [value])
+            self.assertEqual(self.flotilla(node, "queue", "run", name, "--topics", "events", "-n", "1", "--", "cat"), value)
+            self.flotilla(node, "lock", "run", f"/{name}/lock", "--", "true")
+            self.flotilla(node, "kv", "put", f"/{name}/key", value)
+            self.assertEqual(self.flotilla(node, "kv", "get", f"/{name}/key").strip(), value)
+        for kind in ("group", "queue"):
+            listed = self.flotilla(node, kind, "list")
+            self.assertTrue(all(name in listed for name in NAMES), listed)
+
+    def test_nodes_are_upgraded_one_by_one_under_load(self):
+        self.cluster = cluster = Cluster(3)
+        for node in cluster.nodes:
+            node.program = RELEASED
+        self.enterContext(cluster)
+        client = cluster.nodes[0].client
+        client.create_topic("events", config={"transactions": "true"})
+        client.create_topic("load", 3)
+        with Load(cluster, "load") as load:
+            self.use_everything(cluster.nodes[0], "released")
+            for upgraded in cluster.nodes:
+                self.assertEqual(upgraded.stop(), 0, upgraded.last_words())
+                upgraded.program = daemon()
+                cluster.heal()
+                self.flotilla(upgraded, "cluster", "balance")
+                for node in cluster.nodes:
+                    self.use_everything(node, f"upgraded{upgraded.number}")
+                load.wait_for_each(50)
+            self.flotilla(cluster.nodes[0], "cluster", "upgrade")
+            self.use_everything(cluster.nodes[0], "raised")
+        load.check()
+
+
+if __name__ == "__main__":
+    if not RELEASED:
+        print("skipped: FLOTILLA_RELEASED_FLOTILLAD is not set")
+        sys.exit(SKIPPED)
+    main()
