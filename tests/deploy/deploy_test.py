@@ -243,6 +243,25 @@ class DeployTest(unittest.TestCase):
         machines.call("kcat", "-b", f"{machine.ip}:9092", "-P", "-t", self.topic, input="from kcat\n", timeout=60)
         self.assertIn("from kcat", flotilla(self.nodes[1], "consume", self.topic, "--until-end")[1])
 
+    def test_9bc_the_backup_timer_takes_and_prunes_backups(self):
+        machine, unit, place = self.machines[0], "flotilla-backup@production", "/var/backups/flotilla/production"
+        self.create_topic()
+        machine.run("runuser", "-u", "flotilla-backup", "--", "flotilla", "profile", "add", "production", "-b", f"{machine.ip}:9650")
+        machine.write("/etc/flotilla/backup-production.env",
+                      f"BACKUP_PLACE={place}\nBACKUP_OPTIONS=--profile production --topics {self.topic}\nPRUNE_OPTIONS=--keep 1\n")
+        machine.run("systemctl", "start", unit)
+        metrics = machine.run("cat", "/var/lib/flotilla-backup-metrics/production.prom")
+        self.assertIn("flotilla_backup_timestamp_seconds{", metrics)
+        (first,) = machine.run("ls", f"{place}/manifests").split()
+
+        machine.run("mkdir", "-p", f"/etc/systemd/system/{unit}.timer.d")
+        machine.write(f"/etc/systemd/system/{unit}.timer.d/soon.conf", "[Timer]\nOnActiveSec=1s\nAccuracySec=1s\nRandomizedDelaySec=0\n")
+        machine.run("systemctl", "daemon-reload")
+        machine.run("systemctl", "enable", "--now", f"{unit}.timer")
+        self.addCleanup(machine.run, "systemctl", "disable", "--now", f"{unit}.timer")
+        machines.wait_for("the timer's backup has replaced the first", lambda: first not in machine.run("ls", f"{place}/manifests"))
+        self.assertIn("is intact", machine.run("runuser", "-u", "flotilla-backup", "--", "flotilla", "backup", "verify", place))
+
     def test_9c_removal_keeps_data_and_configuration(self):
         machine = self.machines[2]
         self.assertIn("flotilla: draining node 3", machine.run("dpkg", "-r", "flotilla"))
