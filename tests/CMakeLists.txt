@@ -11,7 +11,7 @@ endif()
 set(folders support unit unit/server_rpc proto storage raft raft_node sim crash mutants fuzz bench examples cluster console clients kafka
             torture abuse deploy lint)
 if(FLOTILLA_SANITIZE MATCHES "thread")
-  list(REMOVE_ITEM folders sim fuzz) # their programs have one thread
+  list(REMOVE_ITEM folders proto raft sim fuzz) # their programs have one thread
 endif()
 foreach(folder IN LISTS folders)
   if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/CMakeLists.txt)

@@ -18,8 +18,9 @@ const char* __ubsan_default_options() { return "print_stacktrace=1"; }
 // RocksDB 7.8 forgets the memtable that it has just made when its manifest cannot be written.
 const char* __lsan_default_suppressions() { return "leak:rocksdb::DBImpl::SwitchMemtable\n"; }
 
-// The history must reach back to the earlier of two racing accesses, or the report lacks its stack.
-const char* __tsan_default_options() { return "halt_on_error=1:second_deadlock_stack=1:history_size=4"; }
+// The history must reach back to the earlier of two racing accesses, or the report lacks its stack. By default a program with
+// threads sleeps for a second at its exit, and tests start the CLI thousands of times.
+const char* __tsan_default_options() { return "halt_on_error=1:second_deadlock_stack=1:history_size=4:atexit_sleep_ms=0"; }
 
 // Debian's libraries are not instrumented: TSan sees their locks, system calls and memcpy, but not the
 // atomics that order them. The memory they touch on their own is left out (libstdc++: it runs std::string for
