@@ -99,7 +99,8 @@ void CoordinatorRouter::Attempt(uint64_t number) {
 
 void CoordinatorRouter::OnResult(uint64_t number, Result<std::string> result) {
   Pending& pending = pending_.at(number);
-  const bool keeps_unknown_outcome = service_.keeps_unknown_outcome || !pending.method->always_idempotent();
+  const bool lost_leader = pending.failure.reason() == Reason::kOutcomeUnknown && result.status().reason() == Reason::kNoLeader;
+  const bool keeps_unknown_outcome = lost_leader || service_.keeps_unknown_outcome || !pending.method->always_idempotent();
   const bool maybe_applied = keeps_unknown_outcome && !pending.failure.ok() && !IsSafeToRetry(pending.failure);
   if (maybe_applied && !result.ok() && IsSafeToRetry(result.status())) result = pending.failure;
   const bool in_time = time_.clock().Now() + std::max(service_.deadline_margin, time_.tick()) < pending.caller.deadline;

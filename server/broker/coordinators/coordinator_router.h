@@ -44,7 +44,7 @@ struct CoordinatorService {
   // No attempt follows a failure this close to the deadline, so the client gets the failure instead of a timeout.
   Duration deadline_margin = limits::kLongPollMargin;
   // A call never ends with an error that says "nothing was applied" after an attempt with an unknown outcome. Otherwise that holds only for
-  // the methods that are not always idempotent.
+  // NO_LEADER, and for the methods that are not always idempotent.
   bool keeps_unknown_outcome = false;
 };
 

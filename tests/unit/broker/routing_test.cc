@@ -11,6 +11,7 @@
 
 #include "flotilla/v1/coordination.pb.h"
 #include "flotilla/v1/group.pb.h"
+#include "flotilla/v1/transaction.pb.h"
 #include "raft/node/raft_host.h"
 #include "server/broker/coordinators/coordinator_router.h"
 #include "server/broker/routing/retry.h"
@@ -124,6 +125,8 @@ class RoutingTest : public testing::Test, private raft::GroupSink {
     node.router.Register<CallOf<v1::PollRequest>>("Poll",
                                                   {.group = group, .serve = serve, .wait = [](const auto&) { return seconds(20); }});
     node.router.Register<CallOf<v1::GetOffsetsRequest>>("Newer", {.group = group, .serve = serve, .level = [](const auto&) { return 4U; }});
+    node.router.Register<CallOf<v1::InitTransactionsRequest>>(
+        "Init", {.group = group, .serve = serve, .wait = [](const auto&) { return seconds(20); }});
     const auto make = [this, &node](uint64_t call, const auto&) {
       CreateCoordinators();
       node.board.AnswerBytes(call, "");
@@ -345,6 +348,17 @@ TEST_F(RoutingTest, OnlyAnIdempotentRequestMayUseTheSharedStream) {
   Call(kForceUnlock, seconds(60), request.SerializeAsString());
   EXPECT_EQ(first_.network.idempotent_forwards, 1);
   EXPECT_THAT(sent(), SizeIs(2));
+}
+
+TEST_F(RoutingTest, ARequestIdDoesNotShortenAnAttempt) {
+  Start();
+  v1::InitTransactionsRequest request;
+  request.set_request_id("once");
+  first_.router.SendWithin(seconds(60), ShareRequest(request), [](const Result<std::string>&) {});
+  BreakConnection();
+  Pass(milliseconds(200));
+  ASSERT_THAT(sent(), SizeIs(2));
+  EXPECT_EQ(LastSent().context().timeout_ms(), 23'000);
 }
 
 TEST_F(RoutingTest, TheCoordinatorOnTheCalledNodeGetsTheRequestWithoutACopy) {
