@@ -68,7 +68,8 @@ def option_row(signature: str, meaning: str) -> tuple[str, str]:
                           (r":\w+ in \[(\d+) - (\d+)\]", "From {} to {}.")):
         if found := re.search(pattern, signature):
             signature = signature.replace(found[0], "")
-            notes.append(note.format(*(part.replace(" ", "`, `") for part in found.groups())))
+            # CLI11 lists options in the order of their addresses, which differs from run to run.
+            notes.append(note.format(*("`, `".join(sorted(part.split())) for part in found.groups())))
     signature = re.sub(r"^([A-Z]+) (?:TEXT|INT)\b", r"\1", signature).replace("{false}", "")
     notes = [note for note in notes if not meaning.startswith(note.rstrip("."))]
     meaning = escape(meaning.rstrip(".") + ".") if meaning else ""
