@@ -7,15 +7,15 @@ import subprocess
 import sys
 import unittest
 
+from flotilla.v1 import admin_pb2, cluster_pb2
 from load import Load
-from nodes import PATIENCE_S, Cluster, cli, daemon
+from nodes import PATIENCE_S, Cluster, cli, daemon, wait_until
 from open_transactions import TransactionalProducer
 from scene import main
 
 RELEASED = os.environ.get("FLOTILLA_RELEASED_FLOTILLAD")
 SKIPPED = 77
-# Each name has its own coordinator by its hash, so that both versions coordinate some.
-NAMES = [f"name{number}" for number in range(6)]
+NAMES = ["one", "two"]
 
 
 class MixedVersionsTest(unittest.TestCase):
@@ -24,6 +24,18 @@ class MixedVersionsTest(unittest.TestCase):
                               timeout=2 * PATIENCE_S, check=False)
         self.assertEqual(done.returncode, 0, f"{arguments} through node {node.number}: {done.stderr}")
         return done.stdout
+
+    def takes_all_leaderships(self, node):
+        client = node.client
+        node_id = client.cluster.GetServerInfo(cluster_pb2.GetServerInfoRequest(), timeout=PATIENCE_S).node_id
+        listed = client.admin.ListPartitions(admin_pb2.ListPartitionsRequest(page_size=1000), timeout=PATIENCE_S).partitions
+        self.assertIn("coordinators", {each.topic.name for each in listed})
+        elsewhere = [each for each in listed if each.partition.leader_node_id != node_id]
+        for each in elsewhere:
+            partition = {"topic": {"topic_id": each.topic.topic_id}, "partition": each.partition.partition}
+            request = cluster_pb2.TransferLeadershipRequest(partition=partition, to_node_id=node_id)
+            client.cluster.TransferLeadership(request, timeout=PATIENCE_S)
+        return not elsewhere
 
     def use_everything(self, node, step):
         value = f"{step}-{node.number}"
@@ -57,9 +69,10 @@ class MixedVersionsTest(unittest.TestCase):
                 self.assertEqual(upgraded.stop(), 0, upgraded.last_words())
                 upgraded.program = daemon()
                 cluster.heal()
-                self.flotilla(upgraded, "cluster", "balance")
-                for node in cluster.nodes:
-                    self.use_everything(node, f"upgraded{upgraded.number}")
+                for leader in (cluster.nodes[0], cluster.nodes[-1]):
+                    wait_until(f"node {leader.number} leads all partitions", lambda: self.takes_all_leaderships(leader))
+                    for node in cluster.nodes:
+                        self.use_everything(node, f"upgraded{upgraded.number}-leader{leader.number}")
                 load.wait_for_each(50)
             self.flotilla(cluster.nodes[0], "cluster", "upgrade")
             self.use_everything(cluster.nodes[0], "raised")
