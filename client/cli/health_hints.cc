@@ -36,21 +36,39 @@ void ReportHealthProblemsAfter(Session& session, const client::Error& error) {
   if (health_may_explain) ReportHealthProblems(session);
 }
 
+std::string LeaderlessPartitionsText(Session& session, const std::set<std::string>& topics) {
+  v1::ListPartitionsRequest request;
+  if (topics.size() == 1) request.mutable_topic()->set_name(*topics.begin());
+  request.set_filter(v1::PARTITION_FILTER_LEADERLESS);
+  request.set_page_size(kInspectedPartitionsMax);
+  v1::ListPartitionsResponse leaderless;
+  if (!session.Call(request, &leaderless, {.timeout = kHealthTimeout}).ok()) return "";
+  std::string names;
+  int count = 0;
+  for (const v1::PartitionDetails& details : leaderless.partitions()) {
+    const std::string topic = TopicText(details.topic());
+    if ((topics.size() > 1 && !topics.contains(topic)) || ++count > kHealthProblemsMax) continue;
+    names += (names.empty() ? "" : ", ") + topic + "/" + std::to_string(details.partition().partition());
+  }
+  if (names.empty()) return "";
+  return "no leader for " + names + (count > kHealthProblemsMax ? " and more" : "") + " (see `flotilla cluster health`)";
+}
+
+std::string IncompleteQueueText(Session& session, const v1::GetQueueResponse& queue) {
+  if (!queue.incomplete()) return "";
+  std::set<std::string> topics;
+  for (const v1::QueueTopic& topic : queue.topics()) topics.insert(topic.topic());
+  const std::string leaderless = LeaderlessPartitionsText(session, topics);
+  if (leaderless.empty()) return "some partitions did not respond, so READY and OLDEST may be too small";
+  const bool ordered = queue.settings().order() == v1::QUEUE_ORDER_KEY;
+  return leaderless + ": their jobs wait, and are not counted" +
+         (ordered ? "; if their topic has gained partitions, all its jobs wait, to keep the order per key" : "");
+}
+
 client::Error WithLeaderlessPartitions(Session& session, const client::Error& error, const std::string& topic) {
   if (error.code() != client::ErrorCode::kDeadlineExceeded || session.interrupted()) return error;
-  v1::ListPartitionsRequest request;
-  if (!topic.empty()) request.mutable_topic()->set_name(topic);
-  request.set_filter(v1::PARTITION_FILTER_LEADERLESS);
-  request.set_page_size(kHealthProblemsMax);
-  v1::ListPartitionsResponse leaderless;
-  const client::Error failure = session.Call(request, &leaderless, {.timeout = kHealthTimeout});
-  if (!failure.ok() || leaderless.partitions().empty()) return error;
-  std::string names;
-  for (const v1::PartitionDetails& details : leaderless.partitions()) {
-    names += (names.empty() ? "" : ", ") + TopicText(details.topic()) + "/" + std::to_string(details.partition().partition());
-  }
-  if (!leaderless.next_page_token().empty()) names += " and more";
-  return error.Prefixed("no leader for " + names + " (see `flotilla cluster health`)");
+  const std::string leaderless = LeaderlessPartitionsText(session, topic.empty() ? std::set<std::string>() : std::set{topic});
+  return leaderless.empty() ? error : error.Prefixed(leaderless);
 }
 
 client::Error WithOpenTransaction(Session& session, const client::Error& timeout, const std::string& topic,

@@ -2,10 +2,12 @@
 #pragma once
 
 #include <cstdint>
+#include <set>
 #include <string>
 #include <vector>
 
 #include "client/cli/session.h"
+#include "flotilla/v1/queue.pb.h"
 
 namespace flotilla::cli {
 
@@ -14,6 +16,11 @@ void ReportHealthProblems(Session& session);
 
 // The same, but only if an unhealthy cluster can explain `error`.
 void ReportHealthProblemsAfter(Session& session, const client::Error& error);
+
+// "no leader for a/0, b/2 (see ...)", of these topics; of all if there are none. Empty: all have a leader, or no broker tells.
+std::string LeaderlessPartitionsText(Session& session, const std::set<std::string>& topics);
+// Why a queue's counts are incomplete, and what that means for its jobs. Empty: they are complete.
+std::string IncompleteQueueText(Session& session, const v1::GetQueueResponse& queue);
 
 // Adds to a timeout which partitions of `topic` have no leader; of all topics if `topic` is empty. Other errors are returned unchanged.
 client::Error WithLeaderlessPartitions(Session& session, const client::Error& error, const std::string& topic);

@@ -24,7 +24,6 @@ namespace {
 
 constexpr double kDefaultSeconds = 10;
 constexpr double kDefaultEndToEndRate = 1000;
-constexpr Duration kFinishTimeout = std::chrono::seconds(30);
 constexpr Duration kLookForReaderEvery = std::chrono::milliseconds(100);
 constexpr Duration kLookForFullDiskEvery = std::chrono::milliseconds(100);
 constexpr Duration kSleepAtLeast = std::chrono::microseconds(60);  // less is not slept, but overslept
@@ -224,8 +223,8 @@ class Progress {
 };
 
 // Waits for what is on its way, unless a disk is full.
-void Finish(client::Producer& producer, Tally& tally) {
-  for (Duration waited{}; waited < kFinishTimeout && !tally.disk_full(); waited += kLookForFullDiskEvery) {
+void Finish(client::Producer& producer, Duration timeout, Tally& tally) {
+  for (Duration waited{}; waited < timeout && !tally.disk_full(); waited += kLookForFullDiskEvery) {
     if (producer.Flush(kLookForFullDiskEvery).ok()) break;
   }
   if (client::Error error = producer.Close(Duration::zero()); !error.ok()) tally.Fail(error);
@@ -251,7 +250,7 @@ void RunProducer(Session& session, const PerfOptions& options, client::Producer&
     }
     return !tally.disk_full();
   });
-  Finish(producer, tally);
+  Finish(producer, session.timeout(), tally);
 }
 
 }  // namespace
@@ -461,7 +460,7 @@ int PerfEndToEnd(Session& session, const PerfOptions& given) {
       if (!error.ok()) tally.Fail(error);
       return error.ok() && !tally.disk_full();
     });
-    Finish(**producer, tally);
+    Finish(**producer, session.timeout(), tally);
     writing = false;
     reading.join();
   }

@@ -2,10 +2,12 @@
 #include <algorithm>
 #include <iterator>
 #include <memory>
+#include <set>
 #include <utility>
 
 #include "client/cli/commands.h"
 #include "client/cli/exit_codes.h"
+#include "client/cli/health_hints.h"
 #include "client/cli/pages.h"
 #include "client/cli/queue_options.h"
 #include "client/cli/table.h"
@@ -71,7 +73,7 @@ void ReportQueueState(Session& session, const v1::GetQueueResponse& queue) {
   if (queue.hidden_topic_count() != 0) {
     session.Say("warning: the counts leave out " + CountText(queue.hidden_topic_count(), "topic") + " that you may not describe");
   }
-  if (queue.incomplete()) session.Say("warning: some partitions did not respond, so READY and OLDEST may be too small");
+  if (queue.incomplete()) session.Say("warning: " + IncompleteQueueText(session, queue));
   for (const v1::QueueNotice& notice : queue.notices()) session.Say("warning: " + notice.message());
 }
 
@@ -101,11 +103,16 @@ int ListQueues(Session& session, const QueueCommandOptions& options) {
   if (client::Error error = CallAllPages(session, request, &response); !error.ok()) return session.Fail(error);
   if (session.json()) return session.PrintJson(response), kExitOk;
   Table table(JoinCells(JoinCells({"QUEUE", "ORDER"}, JobCountHeader()), {"TOPICS"}));
+  std::set<std::string> topics;
   for (const v1::QueueSummary& queue : response.queues()) {
+    topics.insert(queue.topics().begin(), queue.topics().end());
     table.Add(
         JoinCells(JoinCells({queue.queue(), QueueOrderText(queue.order())}, JobCountCells(queue.counts())), {JoinText(queue.topics())}));
   }
   table.Print(session.out());
+  session.out().flush();
+  const std::string leaderless = topics.empty() ? "" : LeaderlessPartitionsText(session, topics);
+  if (!leaderless.empty()) session.Say("warning: " + leaderless + ": their jobs wait, and are not counted");
   return kExitOk;
 }
 

@@ -7,6 +7,7 @@
 #include "client/cli/admin_text.h"
 #include "client/cli/commands.h"
 #include "client/cli/exit_codes.h"
+#include "client/cli/health_hints.h"
 #include "client/cli/queue_options.h"
 #include "client/cli/table.h"
 #include "client/text/text.h"
@@ -62,6 +63,7 @@ int ListQueueJobs(Session& session, const JobCommandOptions& options) {
     session.Say("not listed: " + std::to_string(queue.counts().unread()) +
                 " unread offsets; a queue reads only while workers ask for jobs");
   }
+  if (queue.incomplete()) session.Say("warning: " + IncompleteQueueText(session, queue));
   return kExitOk;
 }
 

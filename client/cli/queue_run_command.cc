@@ -12,9 +12,11 @@
 #include <optional>
 #include <stop_token>
 #include <thread>
+#include <utility>
 
 #include "client/cli/commands.h"
 #include "client/cli/exit_codes.h"
+#include "client/cli/health_hints.h"
 #include "client/cli/job_command.h"
 #include "client/cli/queue_options.h"
 #include "client/cpp/queue_wire.h"
@@ -166,6 +168,9 @@ class CommandWorker {
 
   void StopIfEmpty() {
     const client::Result<v1::GetQueueResponse> queue = GetQueue(session_, options_.worker.queue);
+    if (queue.ok() && !std::exchange(reported_incomplete_, queue->incomplete()) && queue->incomplete()) {
+      Say("warning: " + IncompleteQueueText(session_, *queue));
+    }
     if (queue.ok() ? !IsQueueEmpty(*queue, options_.worker.topics) : client::WorthAnotherAttempt(queue.error(), /*idempotent=*/true))
       return;
     // This call may have found the loss, and no Take follows that would report it.
@@ -197,7 +202,8 @@ class CommandWorker {
   std::atomic<int64_t> done_{0};
   std::atomic<int64_t> failed_{0};
   std::atomic<int> start_error_{0};
-  client::Error describe_error_;  // of --until-empty; Run's thread only
+  client::Error describe_error_;      // of --until-empty; Run's thread only
+  bool reported_incomplete_ = false;  // the same
 };
 
 int RunQueueWorker(Session& session, const QueueRunOptions& options) {

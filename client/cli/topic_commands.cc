@@ -99,6 +99,7 @@ int Create(Session& session, const TopicOptions& options) {
   session.Say(options.dry_run ? "would be created"
               : unled         ? "created, but not every partition has a leader yet, so not all accept writes"
                               : "created");
+  if (unled) session.Say("if a node stays down, delete the topic and create it again");
   if (unled) ReportHealthProblems(session);
   PrintTopics(session, {&response.topic()});
   return unled ? kExitPartial : kExitOk;

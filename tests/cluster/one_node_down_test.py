@@ -1,8 +1,9 @@
 """A new cluster of three nodes, one of which died before the first use of anything."""
 import json
+import subprocess
 
 from copied_queues import Worker
-from nodes import wait_until
+from nodes import PATIENCE_S, cli, spawn, wait_until
 from operations import Operations
 from scene import ClusterTest, main
 from secured import run_cli, said
@@ -38,6 +39,23 @@ class OneNodeDownTest(ClusterTest):
         wait_until("there is no controller", lambda: "nodes ?/3  controller none" in self.flotilla("cluster health").stdout)
         self.assertEqual(json.loads(self.flotilla("cluster health -o json").stdout)["nodes_alive"], 1)
         self.cluster.heal()
+
+    def test_queue_commands_name_a_leaderless_partition_and_perf_keeps_its_timeout(self):
+        self.create_topic(replication_factor=1)
+        only = self.cluster.leader_of(self.topic)
+        self.addresses = ",".join(node.address for node in self.cluster.others(only))
+        said(self.flotilla(f"queue create waiting --topics {self.topic}"))
+        only.kill()
+        self.addCleanup(self.cluster.heal)
+        warning = f"warning: no leader for {self.topic}/0"
+        for command in ("queue describe waiting", "queue jobs waiting", "queue list"):
+            wait_until(f"{command} names the partition", lambda: warning in self.flotilla(command).stderr)
+        run = [cli(), "-b", self.addresses, "queue", "run", "waiting", "--topics", self.topic, "--until-empty", "--", "true"]
+        with spawn(["timeout", str(PATIENCE_S), *run], stderr=subprocess.PIPE, text=True) as worker:
+            self.assertTrue(any(warning in line for line in worker.stderr))
+            worker.terminate()
+        perf = [cli(), "-b", self.addresses, "perf", "produce", self.topic, "--count", "1", "--timeout", "1s"]
+        self.assertNotEqual(subprocess.run(perf, capture_output=True, timeout=25, check=False).returncode, 0)
 
 
 if __name__ == "__main__":
