@@ -249,8 +249,9 @@ std::optional<Movers::Remedy> Movers::RemedyFor(GroupId group, metadata::MoveCau
     (std::find(before.begin(), before.end(), replica) != before.end() ? lost_from_before : lost_to) = replica.node;
   }
   // On the way back to such a node, or built anew there: that one has to go, nothing can be called off.
+  const bool rebuilt = std::ranges::any_of(before, [&](const ReplicaId& replica) { return partition.ReplicaOn(replica.node) != replica; });
   const bool no_way_back =
-      cause == metadata::MoveCause::kRebuild || cause == metadata::MoveCause::kCancelled || partition.NewReplicas().empty();
+      rebuilt || cause == metadata::MoveCause::kRebuild || cause == metadata::MoveCause::kCancelled || partition.NewReplicas().empty();
   if (lost_to != NodeId{}) return Remedy{.remove = no_way_back ? lost_to : NodeId{}};
   // One from before the move may have left the group, and be waited for.
   if (lost_from_before != NodeId{}) return Remedy{.remove = lost_from_before};
