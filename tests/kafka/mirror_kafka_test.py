@@ -179,14 +179,19 @@ class MirrorFromKafkaTest(EngineScene):
 
     def test_old_records_that_kafka_serves_get_a_whole_retention_period_and_a_compaction_lag_is_kept(self):
         lag_ms = str(30 * 86_400_000)  # Kafka measures it by the records' timestamps
-        self.kafka.create_topic("old", config={"cleanup.policy": "compact,delete", "min.compaction.lag.ms": lag_ms})
+        # Two topics, because Kafka's cleaner also applies the retention of a topic that has both policies.
+        self.kafka.create_topic("old.deleted")
+        self.kafka.create_topic("old.compacted", config={"cleanup.policy": "compact", "min.compaction.lag.ms": lag_ms})
         now_ms = int(time.time() * 1000)
         for days, producer in ((10, self.kafka_producer()), (0, self.kafka_producer())):
-            produce(producer, "old", f"{days} days", key="same", timestamp=now_ms - days * 86_400_000)
-            said(self.mirror("run", "--topics", "old", "--until-end"))
-        self.assert_equal_copies("old")
-        self.assertGreaterEqual(self.client.fetch("old").batches[0].append_timestamp_ms, now_ms - 3_600_000)
-        self.assertEqual(described(self.client, "old").config["compaction_lag_ms_min"], lag_ms)
+            for topic in ("old.deleted", "old.compacted"):
+                produce(producer, topic, f"{days} days", key="same", timestamp=now_ms - days * 86_400_000)
+            said(self.mirror("run", "--topics", "old.*", "--until-end"))
+        for topic in ("old.deleted", "old.compacted"):
+            self.assert_equal_copies(topic)
+            self.assertEqual(self.client.values(topic), [b"10 days", b"0 days"])
+        self.assertGreaterEqual(self.client.fetch("old.deleted").batches[0].append_timestamp_ms, now_ms - 3_600_000)
+        self.assertEqual(described(self.client, "old.compacted").config["compaction_lag_ms_min"], lag_ms)
 
     def test_a_header_name_with_a_nul_stops_its_partition(self):
         self.kafka.create_topic("nul")
