@@ -39,7 +39,7 @@ struct FieldVisitor {
   template <typename T>
   void Visit(T& value) {
     if constexpr (std::is_class_v<T>) {
-      T::Fields(value, *this);
+      ForEachField(value, *this);
     } else {
       if (fill) value = static_cast<T>(++counter);
       log += std::to_string(static_cast<int64_t>(value)) + " ";

@@ -21,16 +21,6 @@ struct DescribeAclsRequest {
   std::optional<std::string> host_filter;
   int8_t operation = 0;
   int8_t permission_type = 0;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.resource_type_filter);
-    field(m.resource_name_filter, Nullable());
-    field(m.pattern_type_filter);
-    field(m.principal_filter, Nullable());
-    field(m.host_filter, Nullable());
-    field(m.operation);
-    field(m.permission_type);
-  }
 };
 
 struct DescribeAclsResponseAcl {
@@ -38,13 +28,6 @@ struct DescribeAclsResponseAcl {
   std::string host;
   int8_t operation = 0;
   int8_t permission_type = 0;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.principal);
-    field(m.host);
-    field(m.operation);
-    field(m.permission_type);
-  }
 };
 
 struct DescribeAclsResponseResource {
@@ -52,13 +35,6 @@ struct DescribeAclsResponseResource {
   std::string resource_name;
   int8_t pattern_type = 3;
   std::vector<DescribeAclsResponseAcl> acls;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.resource_type);
-    field(m.resource_name);
-    field(m.pattern_type);
-    field(m.acls);
-  }
 };
 
 struct DescribeAclsResponse {
@@ -66,13 +42,6 @@ struct DescribeAclsResponse {
   ErrorCode error_code = ErrorCode::kNone;
   std::optional<std::string> error_message;
   std::vector<DescribeAclsResponseResource> resources;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.throttle_time_ms);
-    field(m.error_code);
-    field(m.error_message, Nullable());
-    field(m.resources);
-  }
 };
 
 // ---- CreateAcls
@@ -85,42 +54,20 @@ struct CreateAclsRequestCreation {
   std::string host;
   int8_t operation = 0;
   int8_t permission_type = 0;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.resource_type);
-    field(m.resource_name);
-    field(m.resource_pattern_type);
-    field(m.principal);
-    field(m.host);
-    field(m.operation);
-    field(m.permission_type);
-  }
 };
 
 struct CreateAclsRequest {
   std::vector<CreateAclsRequestCreation> creations;
-
-  static void Fields(auto& m, auto& field) { field(m.creations); }
 };
 
 struct CreateAclsResponseResult {
   ErrorCode error_code = ErrorCode::kNone;
   std::optional<std::string> error_message;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.error_code);
-    field(m.error_message, Nullable());
-  }
 };
 
 struct CreateAclsResponse {
   int32_t throttle_time_ms = 0;
   std::vector<CreateAclsResponseResult> results;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.throttle_time_ms);
-    field(m.results);
-  }
 };
 
 // ---- DeleteAcls
@@ -133,22 +80,10 @@ struct DeleteAclsRequestFilter {
   std::optional<std::string> host_filter;
   int8_t operation = 0;
   int8_t permission_type = 0;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.resource_type_filter);
-    field(m.resource_name_filter, Nullable());
-    field(m.pattern_type_filter);
-    field(m.principal_filter, Nullable());
-    field(m.host_filter, Nullable());
-    field(m.operation);
-    field(m.permission_type);
-  }
 };
 
 struct DeleteAclsRequest {
   std::vector<DeleteAclsRequestFilter> filters;
-
-  static void Fields(auto& m, auto& field) { field(m.filters); }
 };
 
 struct DeleteAclsResponseMatchingAcl {
@@ -161,40 +96,17 @@ struct DeleteAclsResponseMatchingAcl {
   std::string host;
   int8_t operation = 0;
   int8_t permission_type = 0;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.error_code);
-    field(m.error_message, Nullable());
-    field(m.resource_type);
-    field(m.resource_name);
-    field(m.pattern_type);
-    field(m.principal);
-    field(m.host);
-    field(m.operation);
-    field(m.permission_type);
-  }
 };
 
 struct DeleteAclsResponseFilterResult {
   ErrorCode error_code = ErrorCode::kNone;
   std::optional<std::string> error_message;
   std::vector<DeleteAclsResponseMatchingAcl> matching_acls;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.error_code);
-    field(m.error_message, Nullable());
-    field(m.matching_acls);
-  }
 };
 
 struct DeleteAclsResponse {
   int32_t throttle_time_ms = 0;
   std::vector<DeleteAclsResponseFilterResult> filter_results;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.throttle_time_ms);
-    field(m.filter_results);
-  }
 };
 
 }  // namespace flotilla::gateway::wire

@@ -18,9 +18,9 @@ struct ApiVersionsRequest {
   std::string client_software_name;
   std::string client_software_version;
 
-  static void Fields(auto& m, auto& field) {
-    field(m.client_software_name, Since(3));
-    field(m.client_software_version, Since(3));
+  void Specs(FieldSpecs& field) const {
+    field(client_software_name, Since(3));
+    field(client_software_version, Since(3));
   }
 };
 
@@ -28,36 +28,18 @@ struct ApiVersionsResponseApiKey {
   int16_t api_key = 0;
   int16_t min_version = 0;
   int16_t max_version = 0;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.api_key);
-    field(m.min_version);
-    field(m.max_version);
-  }
 };
 
 struct ApiVersionsResponseSupportedFeature {
   std::string name;
   int16_t min_version = 0;
   int16_t max_version = 0;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.name);
-    field(m.min_version);
-    field(m.max_version);
-  }
 };
 
 struct ApiVersionsResponseFinalizedFeature {
   std::string name;
   int16_t max_version_level = 0;
   int16_t min_version_level = 0;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.name);
-    field(m.max_version_level);
-    field(m.min_version_level);
-  }
 };
 
 struct ApiVersionsResponse {
@@ -69,14 +51,12 @@ struct ApiVersionsResponse {
   std::optional<std::vector<ApiVersionsResponseFinalizedFeature>> finalized_features;
   std::optional<bool> zk_migration_ready;
 
-  static void Fields(auto& m, auto& field) {
-    field(m.error_code);
-    field(m.api_keys);
-    field(m.throttle_time_ms, Since(1));
-    field(m.supported_features, Since(3).Tag(0));
-    field(m.finalized_features_epoch, Since(3).Tag(1));
-    field(m.finalized_features, Since(3).Tag(2));
-    field(m.zk_migration_ready, Since(3).Tag(3));
+  void Specs(FieldSpecs& field) const {
+    field(throttle_time_ms, Since(1));
+    field(supported_features, Since(3).Tag(0));
+    field(finalized_features_epoch, Since(3).Tag(1));
+    field(finalized_features, Since(3).Tag(2));
+    field(zk_migration_ready, Since(3).Tag(3));
   }
 };
 
@@ -84,26 +64,17 @@ struct ApiVersionsResponse {
 
 struct SaslHandshakeRequest {
   std::string mechanism;
-
-  static void Fields(auto& m, auto& field) { field(m.mechanism); }
 };
 
 struct SaslHandshakeResponse {
   ErrorCode error_code = ErrorCode::kNone;
   std::vector<std::string> mechanisms;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.error_code);
-    field(m.mechanisms);
-  }
 };
 
 // ---- SaslAuthenticate
 
 struct SaslAuthenticateRequest {
   Bytes auth_bytes;
-
-  static void Fields(auto& m, auto& field) { field(m.auth_bytes); }
 };
 
 struct SaslAuthenticateResponse {
@@ -112,36 +83,24 @@ struct SaslAuthenticateResponse {
   Bytes auth_bytes;
   int64_t session_lifetime_ms = 0;
 
-  static void Fields(auto& m, auto& field) {
-    field(m.error_code);
-    field(m.error_message, Nullable());
-    field(m.auth_bytes);
-    field(m.session_lifetime_ms, Since(1));
-  }
+  void Specs(FieldSpecs& field) const { field(session_lifetime_ms, Since(1)); }
 };
 
 // ---- DescribeUserScramCredentials
 
 struct ScramUserName {
   std::string name;
-
-  static void Fields(auto& m, auto& field) { field(m.name); }
 };
 
 struct DescribeUserScramCredentialsRequest {
   std::vector<ScramUserName> users;
 
-  static void Fields(auto& m, auto& field) { field(m.users, Nullable()); }
+  void Specs(FieldSpecs& field) const { field(users, Nullable()); }
 };
 
 struct ScramCredentialInfo {
   int8_t mechanism = 0;
   int32_t iterations = 0;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.mechanism);
-    field(m.iterations);
-  }
 };
 
 struct ScramUser {
@@ -149,13 +108,6 @@ struct ScramUser {
   ErrorCode error_code = ErrorCode::kNone;
   std::optional<std::string> error_message;
   std::vector<ScramCredentialInfo> credential_infos;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.user);
-    field(m.error_code);
-    field(m.error_message, Nullable());
-    field(m.credential_infos);
-  }
 };
 
 struct DescribeUserScramCredentialsResponse {
@@ -163,13 +115,6 @@ struct DescribeUserScramCredentialsResponse {
   ErrorCode error_code = ErrorCode::kNone;
   std::optional<std::string> error_message;
   std::vector<ScramUser> results;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.throttle_time_ms);
-    field(m.error_code);
-    field(m.error_message, Nullable());
-    field(m.results);
-  }
 };
 
 // ---- AlterUserScramCredentials
@@ -177,11 +122,6 @@ struct DescribeUserScramCredentialsResponse {
 struct ScramDeletion {
   std::string name;
   int8_t mechanism = 0;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.name);
-    field(m.mechanism);
-  }
 };
 
 struct ScramUpsertion {
@@ -190,46 +130,22 @@ struct ScramUpsertion {
   int32_t iterations = 0;
   Bytes salt;
   Bytes salted_password;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.name);
-    field(m.mechanism);
-    field(m.iterations);
-    field(m.salt);
-    field(m.salted_password);
-  }
 };
 
 struct AlterUserScramCredentialsRequest {
   std::vector<ScramDeletion> deletions;
   std::vector<ScramUpsertion> upsertions;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.deletions);
-    field(m.upsertions);
-  }
 };
 
 struct AlteredScramUser {
   std::string user;
   ErrorCode error_code = ErrorCode::kNone;
   std::optional<std::string> error_message;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.user);
-    field(m.error_code);
-    field(m.error_message, Nullable());
-  }
 };
 
 struct AlterUserScramCredentialsResponse {
   int32_t throttle_time_ms = 0;
   std::vector<AlteredScramUser> results;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.throttle_time_ms);
-    field(m.results);
-  }
 };
 
 // ---- Metadata
@@ -238,9 +154,9 @@ struct MetadataRequestTopic {
   Uuid topic_id = {};
   std::optional<std::string> name;
 
-  static void Fields(auto& m, auto& field) {
-    field(m.topic_id, Since(10));
-    field(m.name, NullableSince(10));
+  void Specs(FieldSpecs& field) const {
+    field(topic_id, Since(10));
+    field(name, NullableSince(10));
   }
 };
 
@@ -250,11 +166,11 @@ struct MetadataRequest {
   bool include_cluster_authorized_operations = false;
   bool include_topic_authorized_operations = false;
 
-  static void Fields(auto& m, auto& field) {
-    field(m.topics, NullableSince(1));
-    field(m.allow_auto_topic_creation, Since(4));
-    field(m.include_cluster_authorized_operations, Since(8).Until(10));
-    field(m.include_topic_authorized_operations, Since(8));
+  void Specs(FieldSpecs& field) const {
+    field(topics, NullableSince(1));
+    field(allow_auto_topic_creation, Since(4));
+    field(include_cluster_authorized_operations, Since(8).Until(10));
+    field(include_topic_authorized_operations, Since(8));
   }
 };
 
@@ -264,12 +180,7 @@ struct MetadataResponseBroker {
   int32_t port = 0;
   std::optional<std::string> rack;
 
-  static void Fields(auto& m, auto& field) {
-    field(m.node_id);
-    field(m.host);
-    field(m.port);
-    field(m.rack, Since(1).Nullable());
-  }
+  void Specs(FieldSpecs& field) const { field(rack, Since(1).Nullable()); }
 };
 
 struct MetadataResponsePartition {
@@ -281,14 +192,9 @@ struct MetadataResponsePartition {
   std::vector<int32_t> isr_nodes;
   std::vector<int32_t> offline_replicas;
 
-  static void Fields(auto& m, auto& field) {
-    field(m.error_code);
-    field(m.partition_index);
-    field(m.leader_id);
-    field(m.leader_epoch, Since(7));
-    field(m.replica_nodes);
-    field(m.isr_nodes);
-    field(m.offline_replicas, Since(5));
+  void Specs(FieldSpecs& field) const {
+    field(leader_epoch, Since(7));
+    field(offline_replicas, Since(5));
   }
 };
 
@@ -300,13 +206,11 @@ struct MetadataResponseTopic {
   std::vector<MetadataResponsePartition> partitions;
   int32_t topic_authorized_operations = INT32_MIN;
 
-  static void Fields(auto& m, auto& field) {
-    field(m.error_code);
-    field(m.name, NullableSince(12));
-    field(m.topic_id, Since(10));
-    field(m.is_internal, Since(1));
-    field(m.partitions);
-    field(m.topic_authorized_operations, Since(8));
+  void Specs(FieldSpecs& field) const {
+    field(name, NullableSince(12));
+    field(topic_id, Since(10));
+    field(is_internal, Since(1));
+    field(topic_authorized_operations, Since(8));
   }
 };
 
@@ -318,13 +222,11 @@ struct MetadataResponse {
   std::vector<MetadataResponseTopic> topics;
   int32_t cluster_authorized_operations = INT32_MIN;
 
-  static void Fields(auto& m, auto& field) {
-    field(m.throttle_time_ms, Since(3));
-    field(m.brokers);
-    field(m.cluster_id, Since(2).Nullable());
-    field(m.controller_id, Since(1));
-    field(m.topics);
-    field(m.cluster_authorized_operations, Since(8).Until(10));
+  void Specs(FieldSpecs& field) const {
+    field(throttle_time_ms, Since(3));
+    field(cluster_id, Since(2).Nullable());
+    field(controller_id, Since(1));
+    field(cluster_authorized_operations, Since(8).Until(10));
   }
 };
 
@@ -335,10 +237,9 @@ struct DescribeClusterRequest {
   int8_t endpoint_type = 1;
   bool include_fenced_brokers = false;
 
-  static void Fields(auto& m, auto& field) {
-    field(m.include_cluster_authorized_operations);
-    field(m.endpoint_type, Since(1));
-    field(m.include_fenced_brokers, Since(2));
+  void Specs(FieldSpecs& field) const {
+    field(endpoint_type, Since(1));
+    field(include_fenced_brokers, Since(2));
   }
 };
 
@@ -349,13 +250,7 @@ struct DescribeClusterResponseBroker {
   std::optional<std::string> rack;
   bool is_fenced = false;
 
-  static void Fields(auto& m, auto& field) {
-    field(m.broker_id);
-    field(m.host);
-    field(m.port);
-    field(m.rack, Nullable());
-    field(m.is_fenced, Since(2));
-  }
+  void Specs(FieldSpecs& field) const { field(is_fenced, Since(2)); }
 };
 
 struct DescribeClusterResponse {
@@ -368,16 +263,7 @@ struct DescribeClusterResponse {
   std::vector<DescribeClusterResponseBroker> brokers;
   int32_t cluster_authorized_operations = INT32_MIN;
 
-  static void Fields(auto& m, auto& field) {
-    field(m.throttle_time_ms);
-    field(m.error_code);
-    field(m.error_message, Nullable());
-    field(m.endpoint_type, Since(1));
-    field(m.cluster_id);
-    field(m.controller_id);
-    field(m.brokers);
-    field(m.cluster_authorized_operations);
-  }
+  void Specs(FieldSpecs& field) const { field(endpoint_type, Since(1)); }
 };
 
 // ---- FindCoordinator
@@ -387,10 +273,10 @@ struct FindCoordinatorRequest {
   int8_t key_type = 0;
   std::vector<std::string> coordinator_keys;
 
-  static void Fields(auto& m, auto& field) {
-    field(m.key, Until(3));
-    field(m.key_type, Since(1));
-    field(m.coordinator_keys, Since(4));
+  void Specs(FieldSpecs& field) const {
+    field(key, Until(3));
+    field(key_type, Since(1));
+    field(coordinator_keys, Since(4));
   }
 };
 
@@ -401,15 +287,6 @@ struct FindCoordinatorResponseCoordinator {
   int32_t port = 0;
   ErrorCode error_code = ErrorCode::kNone;
   std::optional<std::string> error_message;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.key);
-    field(m.node_id);
-    field(m.host);
-    field(m.port);
-    field(m.error_code);
-    field(m.error_message, Nullable());
-  }
 };
 
 struct FindCoordinatorResponse {
@@ -421,14 +298,14 @@ struct FindCoordinatorResponse {
   int32_t port = 0;
   std::vector<FindCoordinatorResponseCoordinator> coordinators;
 
-  static void Fields(auto& m, auto& field) {
-    field(m.throttle_time_ms, Since(1));
-    field(m.error_code, Until(3));
-    field(m.error_message, Since(1).Until(3).Nullable());
-    field(m.node_id, Until(3));
-    field(m.host, Until(3));
-    field(m.port, Until(3));
-    field(m.coordinators, Since(4));
+  void Specs(FieldSpecs& field) const {
+    field(throttle_time_ms, Since(1));
+    field(error_code, Until(3));
+    field(error_message, Since(1).Until(3).Nullable());
+    field(node_id, Until(3));
+    field(host, Until(3));
+    field(port, Until(3));
+    field(coordinators, Since(4));
   }
 };
 
@@ -437,29 +314,16 @@ struct FindCoordinatorResponse {
 struct PartitionCursor {
   std::string topic_name;
   int32_t partition_index = 0;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.topic_name);
-    field(m.partition_index);
-  }
 };
 
 struct DescribeTopicPartitionsRequestTopic {
   std::string name;
-
-  static void Fields(auto& m, auto& field) { field(m.name); }
 };
 
 struct DescribeTopicPartitionsRequest {
   std::vector<DescribeTopicPartitionsRequestTopic> topics;
   int32_t response_partition_limit = 0;
   std::optional<PartitionCursor> cursor;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.topics);
-    field(m.response_partition_limit);
-    field(m.cursor, Nullable());
-  }
 };
 
 struct DescribedPartition {
@@ -473,16 +337,9 @@ struct DescribedPartition {
   std::vector<int32_t> last_known_elr;
   std::vector<int32_t> offline_replicas;
 
-  static void Fields(auto& m, auto& field) {
-    field(m.error_code);
-    field(m.partition_index);
-    field(m.leader_id);
-    field(m.leader_epoch);
-    field(m.replica_nodes);
-    field(m.isr_nodes);
-    field(m.eligible_leader_replicas, Nullable());
-    field(m.last_known_elr, Nullable());
-    field(m.offline_replicas);
+  void Specs(FieldSpecs& field) const {
+    field(eligible_leader_replicas, Nullable());
+    field(last_known_elr, Nullable());
   }
 };
 
@@ -493,27 +350,12 @@ struct DescribedTopic {
   bool is_internal = false;
   std::vector<DescribedPartition> partitions;
   int32_t topic_authorized_operations = INT32_MIN;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.error_code);
-    field(m.name, Nullable());
-    field(m.topic_id);
-    field(m.is_internal);
-    field(m.partitions);
-    field(m.topic_authorized_operations);
-  }
 };
 
 struct DescribeTopicPartitionsResponse {
   int32_t throttle_time_ms = 0;
   std::vector<DescribedTopic> topics;
   std::optional<PartitionCursor> next_cursor;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.throttle_time_ms);
-    field(m.topics);
-    field(m.next_cursor, Nullable());
-  }
 };
 
 }  // namespace flotilla::gateway::wire

@@ -17,12 +17,6 @@ struct DescribeConfigsRequestResource {
   int8_t resource_type = 0;
   std::string resource_name;
   std::optional<std::vector<std::string>> configuration_keys;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.resource_type);
-    field(m.resource_name);
-    field(m.configuration_keys, Nullable());
-  }
 };
 
 struct DescribeConfigsRequest {
@@ -30,23 +24,13 @@ struct DescribeConfigsRequest {
   bool include_synonyms = false;
   bool include_documentation = false;
 
-  static void Fields(auto& m, auto& field) {
-    field(m.resources);
-    field(m.include_synonyms);
-    field(m.include_documentation, Since(3));
-  }
+  void Specs(FieldSpecs& field) const { field(include_documentation, Since(3)); }
 };
 
 struct DescribeConfigsResponseSynonym {
   std::string name;
   std::optional<std::string> value;
   int8_t source = 0;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.name);
-    field(m.value, Nullable());
-    field(m.source);
-  }
 };
 
 struct DescribeConfigsResponseConfig {
@@ -59,15 +43,9 @@ struct DescribeConfigsResponseConfig {
   int8_t config_type = 0;
   std::optional<std::string> documentation;
 
-  static void Fields(auto& m, auto& field) {
-    field(m.name);
-    field(m.value, Nullable());
-    field(m.read_only);
-    field(m.config_source);
-    field(m.is_sensitive);
-    field(m.synonyms);
-    field(m.config_type, Since(3));
-    field(m.documentation, Since(3).Nullable());
+  void Specs(FieldSpecs& field) const {
+    field(config_type, Since(3));
+    field(documentation, Since(3).Nullable());
   }
 };
 
@@ -77,24 +55,11 @@ struct DescribeConfigsResponseResult {
   int8_t resource_type = 0;
   std::string resource_name;
   std::vector<DescribeConfigsResponseConfig> configs;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.error_code);
-    field(m.error_message, Nullable());
-    field(m.resource_type);
-    field(m.resource_name);
-    field(m.configs);
-  }
 };
 
 struct DescribeConfigsResponse {
   int32_t throttle_time_ms = 0;
   std::vector<DescribeConfigsResponseResult> results;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.throttle_time_ms);
-    field(m.results);
-  }
 };
 
 // ---- AlterConfigs
@@ -102,33 +67,17 @@ struct DescribeConfigsResponse {
 struct AlterConfigsRequestConfig {
   std::string name;
   std::optional<std::string> value;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.name);
-    field(m.value, Nullable());
-  }
 };
 
 struct AlterConfigsRequestResource {
   int8_t resource_type = 0;
   std::string resource_name;
   std::vector<AlterConfigsRequestConfig> configs;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.resource_type);
-    field(m.resource_name);
-    field(m.configs);
-  }
 };
 
 struct AlterConfigsRequest {
   std::vector<AlterConfigsRequestResource> resources;
   bool validate_only = false;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.resources);
-    field(m.validate_only);
-  }
 };
 
 struct AlterConfigsResponseResource {
@@ -136,23 +85,11 @@ struct AlterConfigsResponseResource {
   std::optional<std::string> error_message;
   int8_t resource_type = 0;
   std::string resource_name;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.error_code);
-    field(m.error_message, Nullable());
-    field(m.resource_type);
-    field(m.resource_name);
-  }
 };
 
 struct AlterConfigsResponse {
   int32_t throttle_time_ms = 0;
   std::vector<AlterConfigsResponseResource> responses;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.throttle_time_ms);
-    field(m.responses);
-  }
 };
 
 // ---- IncrementalAlterConfigs
@@ -161,34 +98,17 @@ struct IncrementalAlterConfigsRequestConfig {
   std::string name;
   int8_t config_operation = 0;
   std::optional<std::string> value;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.name);
-    field(m.config_operation);
-    field(m.value, Nullable());
-  }
 };
 
 struct IncrementalAlterConfigsRequestResource {
   int8_t resource_type = 0;
   std::string resource_name;
   std::vector<IncrementalAlterConfigsRequestConfig> configs;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.resource_type);
-    field(m.resource_name);
-    field(m.configs);
-  }
 };
 
 struct IncrementalAlterConfigsRequest {
   std::vector<IncrementalAlterConfigsRequestResource> resources;
   bool validate_only = false;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.resources);
-    field(m.validate_only);
-  }
 };
 
 struct IncrementalAlterConfigsResponseResource {
@@ -196,23 +116,11 @@ struct IncrementalAlterConfigsResponseResource {
   std::optional<std::string> error_message;
   int8_t resource_type = 0;
   std::string resource_name;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.error_code);
-    field(m.error_message, Nullable());
-    field(m.resource_type);
-    field(m.resource_name);
-  }
 };
 
 struct IncrementalAlterConfigsResponse {
   int32_t throttle_time_ms = 0;
   std::vector<IncrementalAlterConfigsResponseResource> responses;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.throttle_time_ms);
-    field(m.responses);
-  }
 };
 
 // ---- ListConfigResources
@@ -220,29 +128,20 @@ struct IncrementalAlterConfigsResponse {
 struct ListConfigResourcesRequest {
   std::vector<int8_t> resource_types;
 
-  static void Fields(auto& m, auto& field) { field(m.resource_types, Since(1)); }
+  void Specs(FieldSpecs& field) const { field(resource_types, Since(1)); }
 };
 
 struct ListedConfigResource {
   std::string resource_name;
   int8_t resource_type = 0;
 
-  static void Fields(auto& m, auto& field) {
-    field(m.resource_name);
-    field(m.resource_type, Since(1));
-  }
+  void Specs(FieldSpecs& field) const { field(resource_type, Since(1)); }
 };
 
 struct ListConfigResourcesResponse {
   int32_t throttle_time_ms = 0;
   ErrorCode error_code = ErrorCode::kNone;
   std::vector<ListedConfigResource> config_resources;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.throttle_time_ms);
-    field(m.error_code);
-    field(m.config_resources);
-  }
 };
 
 }  // namespace flotilla::gateway::wire

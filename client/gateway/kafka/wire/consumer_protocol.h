@@ -17,11 +17,6 @@ inline constexpr int16_t kConsumerProtocolVersionMax = 3;
 struct ConsumerSubscriptionTopic {
   std::string topic;
   std::vector<int32_t> partitions;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.topic);
-    field(m.partitions);
-  }
 };
 
 struct ConsumerSubscription {
@@ -31,33 +26,21 @@ struct ConsumerSubscription {
   int32_t generation_id = -1;
   std::optional<std::string> rack_id;
 
-  static void Fields(auto& m, auto& field) {
-    field(m.topics);
-    field(m.user_data, Nullable());
-    field(m.owned_partitions, Since(1));
-    field(m.generation_id, Since(2));
-    field(m.rack_id, Since(3).Nullable());
+  void Specs(FieldSpecs& field) const {
+    field(owned_partitions, Since(1));
+    field(generation_id, Since(2));
+    field(rack_id, Since(3).Nullable());
   }
 };
 
 struct ConsumerAssignmentTopic {
   std::string topic;
   std::vector<int32_t> partitions;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.topic);
-    field(m.partitions);
-  }
 };
 
 struct ConsumerAssignment {
   std::vector<ConsumerAssignmentTopic> assigned_partitions;
   std::optional<Bytes> user_data;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.assigned_partitions);
-    field(m.user_data, Nullable());
-  }
 };
 
 // Newer versions only append fields, so they are read as kConsumerProtocolVersionMax. Errors as for Decode in codec.h.

@@ -23,7 +23,7 @@ class Decoder {
   Decoder(Bytes input, int16_t version, bool flexible)
       : input_(std::move(input)), reader_(input_.view()), version_(version), flexible_(flexible) {}
 
-  // The visitor of a struct's Fields.
+  // The visitor of ForEachField.
   template <typename T>
   void operator()(T& value, FieldSpec spec = {}) {
     if (spec.ExistsIn(version_) && !spec.is_tagged()) Read(value, spec.IsNullableIn(version_));
@@ -46,7 +46,7 @@ class Decoder {
   }
 
  private:
-  // Visits a struct's Fields and reads the one that has the tag.
+  // Visits a struct's fields and reads the one that has the tag.
   struct TaggedField {
     Decoder& decoder;
     uint64_t tag;
@@ -69,7 +69,7 @@ class Decoder {
       value = reader_.Int<T>();
     } else {
       if (nullable && reader_.Int<int8_t>() < 0) return false;
-      T::Fields(value, *this);
+      ForEachField(value, *this);
       if (flexible_) ReadTaggedFields(value);
     }
     return true;
@@ -114,7 +114,7 @@ class Decoder {
       const TaggedField field = {*this, reader_.Varint()};
       const std::string_view content = reader_.Take(reader_.Varint());
       const Reader outer = std::exchange(reader_, Reader(content));
-      if (outer.ok()) Struct::Fields(value, field);
+      if (outer.ok()) ForEachField(value, field);
       if (reader_.ok()) reader_ = outer;
     }
   }

@@ -23,7 +23,7 @@ class Encoder {
  public:
   Encoder(int16_t version, bool flexible) : version_(version), flexible_(flexible) {}
 
-  // The visitor of a struct's Fields.
+  // The visitor of ForEachField.
   template <typename T>
   void operator()(const T& value, FieldSpec spec = {}) {
     if (spec.ExistsIn(version_) && !spec.is_tagged()) Write(value, spec.IsNullableIn(version_));
@@ -53,7 +53,7 @@ class Encoder {
     Bytes bytes;
   };
 
-  // Visits a struct's Fields and encodes the tagged fields that have a value.
+  // Visits a struct's fields and encodes the tagged fields that have a value.
   struct TaggedFields {
     int16_t version = 0;
     std::vector<std::pair<int32_t, Bytes>> encoded;
@@ -75,10 +75,10 @@ class Encoder {
       WriteInt(value);
     } else {
       if (nullable) WriteInt(int8_t{1});
-      T::Fields(value, *this);
+      ForEachField(value, *this);
       if (!flexible_) return;
       TaggedFields tagged = {.version = version_};
-      T::Fields(value, tagged);
+      ForEachField(value, tagged);
       WriteTaggedFields(tagged);
     }
   }

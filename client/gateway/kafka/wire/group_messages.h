@@ -17,11 +17,6 @@ namespace flotilla::gateway::wire {
 struct JoinGroupRequestProtocol {
   std::string name;
   Bytes metadata;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.name);
-    field(m.metadata);
-  }
 };
 
 struct JoinGroupRequest {
@@ -34,15 +29,10 @@ struct JoinGroupRequest {
   std::vector<JoinGroupRequestProtocol> protocols;
   std::optional<std::string> reason;
 
-  static void Fields(auto& m, auto& field) {
-    field(m.group_id);
-    field(m.session_timeout_ms);
-    field(m.rebalance_timeout_ms, Since(1));
-    field(m.member_id);
-    field(m.group_instance_id, Since(5).Nullable());
-    field(m.protocol_type);
-    field(m.protocols);
-    field(m.reason, Since(8).Nullable());
+  void Specs(FieldSpecs& field) const {
+    field(rebalance_timeout_ms, Since(1));
+    field(group_instance_id, Since(5).Nullable());
+    field(reason, Since(8).Nullable());
   }
 };
 
@@ -51,11 +41,7 @@ struct JoinGroupResponseMember {
   std::optional<std::string> group_instance_id;
   Bytes metadata;
 
-  static void Fields(auto& m, auto& field) {
-    field(m.member_id);
-    field(m.group_instance_id, Since(5).Nullable());
-    field(m.metadata);
-  }
+  void Specs(FieldSpecs& field) const { field(group_instance_id, Since(5).Nullable()); }
 };
 
 struct JoinGroupResponse {
@@ -69,16 +55,11 @@ struct JoinGroupResponse {
   std::string member_id;
   std::vector<JoinGroupResponseMember> members;
 
-  static void Fields(auto& m, auto& field) {
-    field(m.throttle_time_ms, Since(2));
-    field(m.error_code);
-    field(m.generation_id);
-    field(m.protocol_type, Since(7).Nullable());
-    field(m.protocol_name, NullableSince(7));
-    field(m.leader);
-    field(m.skip_assignment, Since(9));
-    field(m.member_id);
-    field(m.members);
+  void Specs(FieldSpecs& field) const {
+    field(throttle_time_ms, Since(2));
+    field(protocol_type, Since(7).Nullable());
+    field(protocol_name, NullableSince(7));
+    field(skip_assignment, Since(9));
   }
 };
 
@@ -87,11 +68,6 @@ struct JoinGroupResponse {
 struct SyncGroupRequestAssignment {
   std::string member_id;
   Bytes assignment;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.member_id);
-    field(m.assignment);
-  }
 };
 
 struct SyncGroupRequest {
@@ -103,14 +79,10 @@ struct SyncGroupRequest {
   std::optional<std::string> protocol_name;
   std::vector<SyncGroupRequestAssignment> assignments;
 
-  static void Fields(auto& m, auto& field) {
-    field(m.group_id);
-    field(m.generation_id);
-    field(m.member_id);
-    field(m.group_instance_id, Since(3).Nullable());
-    field(m.protocol_type, Since(5).Nullable());
-    field(m.protocol_name, Since(5).Nullable());
-    field(m.assignments);
+  void Specs(FieldSpecs& field) const {
+    field(group_instance_id, Since(3).Nullable());
+    field(protocol_type, Since(5).Nullable());
+    field(protocol_name, Since(5).Nullable());
   }
 };
 
@@ -121,12 +93,10 @@ struct SyncGroupResponse {
   std::optional<std::string> protocol_name;
   Bytes assignment;
 
-  static void Fields(auto& m, auto& field) {
-    field(m.throttle_time_ms, Since(1));
-    field(m.error_code);
-    field(m.protocol_type, Since(5).Nullable());
-    field(m.protocol_name, Since(5).Nullable());
-    field(m.assignment);
+  void Specs(FieldSpecs& field) const {
+    field(throttle_time_ms, Since(1));
+    field(protocol_type, Since(5).Nullable());
+    field(protocol_name, Since(5).Nullable());
   }
 };
 
@@ -138,22 +108,14 @@ struct HeartbeatRequest {
   std::string member_id;
   std::optional<std::string> group_instance_id;
 
-  static void Fields(auto& m, auto& field) {
-    field(m.group_id);
-    field(m.generation_id);
-    field(m.member_id);
-    field(m.group_instance_id, Since(3).Nullable());
-  }
+  void Specs(FieldSpecs& field) const { field(group_instance_id, Since(3).Nullable()); }
 };
 
 struct HeartbeatResponse {
   int32_t throttle_time_ms = 0;
   ErrorCode error_code = ErrorCode::kNone;
 
-  static void Fields(auto& m, auto& field) {
-    field(m.throttle_time_ms, Since(1));
-    field(m.error_code);
-  }
+  void Specs(FieldSpecs& field) const { field(throttle_time_ms, Since(1)); }
 };
 
 // ---- LeaveGroup
@@ -163,11 +125,7 @@ struct LeaveGroupRequestMember {
   std::optional<std::string> group_instance_id;
   std::optional<std::string> reason;
 
-  static void Fields(auto& m, auto& field) {
-    field(m.member_id);
-    field(m.group_instance_id, Nullable());
-    field(m.reason, Since(5).Nullable());
-  }
+  void Specs(FieldSpecs& field) const { field(reason, Since(5).Nullable()); }
 };
 
 struct LeaveGroupRequest {
@@ -175,10 +133,9 @@ struct LeaveGroupRequest {
   std::string member_id;
   std::vector<LeaveGroupRequestMember> members;
 
-  static void Fields(auto& m, auto& field) {
-    field(m.group_id);
-    field(m.member_id, Until(2));
-    field(m.members, Since(3));
+  void Specs(FieldSpecs& field) const {
+    field(member_id, Until(2));
+    field(members, Since(3));
   }
 };
 
@@ -186,12 +143,6 @@ struct LeaveGroupResponseMember {
   std::string member_id;
   std::optional<std::string> group_instance_id;
   ErrorCode error_code = ErrorCode::kNone;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.member_id);
-    field(m.group_instance_id, Nullable());
-    field(m.error_code);
-  }
 };
 
 struct LeaveGroupResponse {
@@ -199,10 +150,9 @@ struct LeaveGroupResponse {
   ErrorCode error_code = ErrorCode::kNone;
   std::vector<LeaveGroupResponseMember> members;
 
-  static void Fields(auto& m, auto& field) {
-    field(m.throttle_time_ms, Since(1));
-    field(m.error_code);
-    field(m.members, Since(3));
+  void Specs(FieldSpecs& field) const {
+    field(throttle_time_ms, Since(1));
+    field(members, Since(3));
   }
 };
 
@@ -211,11 +161,6 @@ struct LeaveGroupResponse {
 struct ConsumerGroupHeartbeatRequestTopic {
   Uuid topic_id = {};
   std::vector<int32_t> partitions;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.topic_id);
-    field(m.partitions);
-  }
 };
 
 struct ConsumerGroupHeartbeatRequest {
@@ -230,34 +175,16 @@ struct ConsumerGroupHeartbeatRequest {
   std::optional<std::string> server_assignor;
   std::optional<std::vector<ConsumerGroupHeartbeatRequestTopic>> topic_partitions;
 
-  static void Fields(auto& m, auto& field) {
-    field(m.group_id);
-    field(m.member_id);
-    field(m.member_epoch);
-    field(m.instance_id, Nullable());
-    field(m.rack_id, Nullable());
-    field(m.rebalance_timeout_ms);
-    field(m.subscribed_topic_names, Nullable());
-    field(m.subscribed_topic_regex, Since(1).Nullable());
-    field(m.server_assignor, Nullable());
-    field(m.topic_partitions, Nullable());
-  }
+  void Specs(FieldSpecs& field) const { field(subscribed_topic_regex, Since(1).Nullable()); }
 };
 
 struct ConsumerGroupHeartbeatResponseTopic {
   Uuid topic_id = {};
   std::vector<int32_t> partitions;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.topic_id);
-    field(m.partitions);
-  }
 };
 
 struct ConsumerGroupHeartbeatResponseAssignment {
   std::vector<ConsumerGroupHeartbeatResponseTopic> topic_partitions;
-
-  static void Fields(auto& m, auto& field) { field(m.topic_partitions); }
 };
 
 struct ConsumerGroupHeartbeatResponse {
@@ -268,16 +195,6 @@ struct ConsumerGroupHeartbeatResponse {
   int32_t member_epoch = 0;
   int32_t heartbeat_interval_ms = 0;
   std::optional<ConsumerGroupHeartbeatResponseAssignment> assignment;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.throttle_time_ms);
-    field(m.error_code);
-    field(m.error_message, Nullable());
-    field(m.member_id, Nullable());
-    field(m.member_epoch);
-    field(m.heartbeat_interval_ms);
-    field(m.assignment, Nullable());
-  }
 };
 
 }  // namespace flotilla::gateway::wire

@@ -19,22 +19,15 @@ struct OffsetCommitRequestPartition {
   int32_t committed_leader_epoch = -1;
   std::string committed_metadata;
 
-  static void Fields(auto& m, auto& field) {
-    field(m.partition_index);
-    field(m.committed_offset);
-    field(m.committed_leader_epoch, Since(6));
-    field(m.committed_metadata, Nullable());
+  void Specs(FieldSpecs& field) const {
+    field(committed_leader_epoch, Since(6));
+    field(committed_metadata, Nullable());
   }
 };
 
 struct OffsetCommitRequestTopic {
   std::string name;
   std::vector<OffsetCommitRequestPartition> partitions;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.name);
-    field(m.partitions);
-  }
 };
 
 struct OffsetCommitRequest {
@@ -45,44 +38,27 @@ struct OffsetCommitRequest {
   int64_t retention_time_ms = -1;
   std::vector<OffsetCommitRequestTopic> topics;
 
-  static void Fields(auto& m, auto& field) {
-    field(m.group_id);
-    field(m.generation_id_or_member_epoch);
-    field(m.member_id);
-    field(m.group_instance_id, Since(7).Nullable());
-    field(m.retention_time_ms, Until(4));
-    field(m.topics);
+  void Specs(FieldSpecs& field) const {
+    field(group_instance_id, Since(7).Nullable());
+    field(retention_time_ms, Until(4));
   }
 };
 
 struct OffsetCommitResponsePartition {
   int32_t partition_index = 0;
   ErrorCode error_code = ErrorCode::kNone;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.partition_index);
-    field(m.error_code);
-  }
 };
 
 struct OffsetCommitResponseTopic {
   std::string name;
   std::vector<OffsetCommitResponsePartition> partitions;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.name);
-    field(m.partitions);
-  }
 };
 
 struct OffsetCommitResponse {
   int32_t throttle_time_ms = 0;
   std::vector<OffsetCommitResponseTopic> topics;
 
-  static void Fields(auto& m, auto& field) {
-    field(m.throttle_time_ms, Since(3));
-    field(m.topics);
-  }
+  void Specs(FieldSpecs& field) const { field(throttle_time_ms, Since(3)); }
 };
 
 // ---- OffsetFetch
@@ -90,11 +66,6 @@ struct OffsetCommitResponse {
 struct OffsetFetchRequestTopic {
   std::string name;
   std::vector<int32_t> partition_indexes;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.name);
-    field(m.partition_indexes);
-  }
 };
 
 struct OffsetFetchRequestGroup {
@@ -103,11 +74,11 @@ struct OffsetFetchRequestGroup {
   int32_t member_epoch = -1;
   std::optional<std::vector<OffsetFetchRequestTopic>> topics;
 
-  static void Fields(auto& m, auto& field) {
-    field(m.group_id, Since(8));
-    field(m.member_id, Since(9).Nullable());
-    field(m.member_epoch, Since(9));
-    field(m.topics, Since(8).Nullable());
+  void Specs(FieldSpecs& field) const {
+    field(group_id, Since(8));
+    field(member_id, Since(9).Nullable());
+    field(member_epoch, Since(9));
+    field(topics, Since(8).Nullable());
   }
 };
 
@@ -117,11 +88,11 @@ struct OffsetFetchRequest {
   std::vector<OffsetFetchRequestGroup> groups;
   bool require_stable = false;
 
-  static void Fields(auto& m, auto& field) {
-    field(m.group_id, Until(7));
-    field(m.topics, Until(7).NullableSince(2));
-    field(m.groups, Since(8));
-    field(m.require_stable, Since(7));
+  void Specs(FieldSpecs& field) const {
+    field(group_id, Until(7));
+    field(topics, Until(7).NullableSince(2));
+    field(groups, Since(8));
+    field(require_stable, Since(7));
   }
 };
 
@@ -132,23 +103,15 @@ struct OffsetFetchResponsePartition {
   std::string metadata;
   ErrorCode error_code = ErrorCode::kNone;
 
-  static void Fields(auto& m, auto& field) {
-    field(m.partition_index);
-    field(m.committed_offset);
-    field(m.committed_leader_epoch, Since(5));
-    field(m.metadata, Nullable());
-    field(m.error_code);
+  void Specs(FieldSpecs& field) const {
+    field(committed_leader_epoch, Since(5));
+    field(metadata, Nullable());
   }
 };
 
 struct OffsetFetchResponseTopic {
   std::string name;
   std::vector<OffsetFetchResponsePartition> partitions;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.name);
-    field(m.partitions);
-  }
 };
 
 struct OffsetFetchResponseGroup {
@@ -156,10 +119,10 @@ struct OffsetFetchResponseGroup {
   std::vector<OffsetFetchResponseTopic> topics;
   ErrorCode error_code = ErrorCode::kNone;
 
-  static void Fields(auto& m, auto& field) {
-    field(m.group_id, Since(8));
-    field(m.topics, Since(8));
-    field(m.error_code, Since(8));
+  void Specs(FieldSpecs& field) const {
+    field(group_id, Since(8));
+    field(topics, Since(8));
+    field(error_code, Since(8));
   }
 };
 
@@ -169,11 +132,11 @@ struct OffsetFetchResponse {
   ErrorCode error_code = ErrorCode::kNone;
   std::vector<OffsetFetchResponseGroup> groups;
 
-  static void Fields(auto& m, auto& field) {
-    field(m.throttle_time_ms, Since(3));
-    field(m.topics, Until(7));
-    field(m.error_code, Since(2).Until(7));
-    field(m.groups, Since(8));
+  void Specs(FieldSpecs& field) const {
+    field(throttle_time_ms, Since(3));
+    field(topics, Until(7));
+    field(error_code, Since(2).Until(7));
+    field(groups, Since(8));
   }
 };
 
@@ -181,60 +144,32 @@ struct OffsetFetchResponse {
 
 struct OffsetDeleteRequestPartition {
   int32_t partition_index = 0;
-
-  static void Fields(auto& m, auto& field) { field(m.partition_index); }
 };
 
 struct OffsetDeleteRequestTopic {
   std::string name;
   std::vector<OffsetDeleteRequestPartition> partitions;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.name);
-    field(m.partitions);
-  }
 };
 
 struct OffsetDeleteRequest {
   std::string group_id;
   std::vector<OffsetDeleteRequestTopic> topics;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.group_id);
-    field(m.topics);
-  }
 };
 
 struct OffsetDeleteResponsePartition {
   int32_t partition_index = 0;
   ErrorCode error_code = ErrorCode::kNone;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.partition_index);
-    field(m.error_code);
-  }
 };
 
 struct OffsetDeleteResponseTopic {
   std::string name;
   std::vector<OffsetDeleteResponsePartition> partitions;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.name);
-    field(m.partitions);
-  }
 };
 
 struct OffsetDeleteResponse {
   ErrorCode error_code = ErrorCode::kNone;
   int32_t throttle_time_ms = 0;
   std::vector<OffsetDeleteResponseTopic> topics;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.error_code);
-    field(m.throttle_time_ms);
-    field(m.topics);
-  }
 };
 
 }  // namespace flotilla::gateway::wire

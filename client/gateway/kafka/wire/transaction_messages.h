@@ -16,11 +16,6 @@ namespace flotilla::gateway::wire {
 struct TransactionTopic {
   std::string name;
   std::vector<int32_t> partitions;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.name);
-    field(m.partitions);
-  }
 };
 
 // ---- AddPartitionsToTxn
@@ -30,43 +25,21 @@ struct AddPartitionsToTxnRequest {
   int64_t producer_id = 0;
   int16_t producer_epoch = 0;
   std::vector<TransactionTopic> topics;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.transactional_id);
-    field(m.producer_id);
-    field(m.producer_epoch);
-    field(m.topics);
-  }
 };
 
 struct AddPartitionsToTxnResponsePartition {
   int32_t partition_index = 0;
   ErrorCode error_code = ErrorCode::kNone;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.partition_index);
-    field(m.error_code);
-  }
 };
 
 struct AddPartitionsToTxnResponseTopic {
   std::string name;
   std::vector<AddPartitionsToTxnResponsePartition> results;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.name);
-    field(m.results);
-  }
 };
 
 struct AddPartitionsToTxnResponse {
   int32_t throttle_time_ms = 0;
   std::vector<AddPartitionsToTxnResponseTopic> results;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.throttle_time_ms);
-    field(m.results);
-  }
 };
 
 // ---- AddOffsetsToTxn
@@ -76,23 +49,11 @@ struct AddOffsetsToTxnRequest {
   int64_t producer_id = 0;
   int16_t producer_epoch = 0;
   std::string group_id;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.transactional_id);
-    field(m.producer_id);
-    field(m.producer_epoch);
-    field(m.group_id);
-  }
 };
 
 struct AddOffsetsToTxnResponse {
   int32_t throttle_time_ms = 0;
   ErrorCode error_code = ErrorCode::kNone;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.throttle_time_ms);
-    field(m.error_code);
-  }
 };
 
 // ---- EndTxn
@@ -102,23 +63,11 @@ struct EndTxnRequest {
   int64_t producer_id = 0;
   int16_t producer_epoch = 0;
   bool committed = false;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.transactional_id);
-    field(m.producer_id);
-    field(m.producer_epoch);
-    field(m.committed);
-  }
 };
 
 struct EndTxnResponse {
   int32_t throttle_time_ms = 0;
   ErrorCode error_code = ErrorCode::kNone;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.throttle_time_ms);
-    field(m.error_code);
-  }
 };
 
 // ---- TxnOffsetCommit
@@ -129,22 +78,15 @@ struct TxnOffsetCommitRequestPartition {
   int32_t committed_leader_epoch = -1;
   std::string committed_metadata;
 
-  static void Fields(auto& m, auto& field) {
-    field(m.partition_index);
-    field(m.committed_offset);
-    field(m.committed_leader_epoch, Since(2));
-    field(m.committed_metadata, Nullable());
+  void Specs(FieldSpecs& field) const {
+    field(committed_leader_epoch, Since(2));
+    field(committed_metadata, Nullable());
   }
 };
 
 struct TxnOffsetCommitRequestTopic {
   std::string name;
   std::vector<TxnOffsetCommitRequestPartition> partitions;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.name);
-    field(m.partitions);
-  }
 };
 
 struct TxnOffsetCommitRequest {
@@ -157,34 +99,22 @@ struct TxnOffsetCommitRequest {
   std::optional<std::string> group_instance_id;
   std::vector<TxnOffsetCommitRequestTopic> topics;
 
-  static void Fields(auto& m, auto& field) {
-    field(m.transactional_id);
-    field(m.group_id);
-    field(m.producer_id);
-    field(m.producer_epoch);
-    field(m.generation_id, Since(3));
-    field(m.member_id, Since(3));
-    field(m.group_instance_id, Since(3).Nullable());
-    field(m.topics);
+  void Specs(FieldSpecs& field) const {
+    field(generation_id, Since(3));
+    field(member_id, Since(3));
+    field(group_instance_id, Since(3).Nullable());
   }
 };
 
 struct TxnOffsetCommitResponse {
   int32_t throttle_time_ms = 0;
   std::vector<OffsetCommitResponseTopic> topics;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.throttle_time_ms);
-    field(m.topics);
-  }
 };
 
 // ---- DescribeProducers
 
 struct DescribeProducersRequest {
   std::vector<TransactionTopic> topics;
-
-  static void Fields(auto& m, auto& field) { field(m.topics); }
 };
 
 struct DescribeProducersResponseProducer {
@@ -194,15 +124,6 @@ struct DescribeProducersResponseProducer {
   int64_t last_timestamp = -1;
   int32_t coordinator_epoch = -1;
   int64_t current_txn_start_offset = -1;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.producer_id);
-    field(m.producer_epoch);
-    field(m.last_sequence);
-    field(m.last_timestamp);
-    field(m.coordinator_epoch);
-    field(m.current_txn_start_offset);
-  }
 };
 
 struct DescribeProducersResponsePartition {
@@ -210,41 +131,22 @@ struct DescribeProducersResponsePartition {
   ErrorCode error_code = ErrorCode::kNone;
   std::optional<std::string> error_message;
   std::vector<DescribeProducersResponseProducer> active_producers;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.partition_index);
-    field(m.error_code);
-    field(m.error_message, Nullable());
-    field(m.active_producers);
-  }
 };
 
 struct DescribeProducersResponseTopic {
   std::string name;
   std::vector<DescribeProducersResponsePartition> partitions;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.name);
-    field(m.partitions);
-  }
 };
 
 struct DescribeProducersResponse {
   int32_t throttle_time_ms = 0;
   std::vector<DescribeProducersResponseTopic> topics;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.throttle_time_ms);
-    field(m.topics);
-  }
 };
 
 // ---- DescribeTransactions
 
 struct DescribeTransactionsRequest {
   std::vector<std::string> transactional_ids;
-
-  static void Fields(auto& m, auto& field) { field(m.transactional_ids); }
 };
 
 struct DescribeTransactionsResponseState {
@@ -256,27 +158,11 @@ struct DescribeTransactionsResponseState {
   int64_t producer_id = -1;
   int16_t producer_epoch = -1;
   std::vector<TransactionTopic> topics;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.error_code);
-    field(m.transactional_id);
-    field(m.transaction_state);
-    field(m.transaction_timeout_ms);
-    field(m.transaction_start_time_ms);
-    field(m.producer_id);
-    field(m.producer_epoch);
-    field(m.topics);
-  }
 };
 
 struct DescribeTransactionsResponse {
   int32_t throttle_time_ms = 0;
   std::vector<DescribeTransactionsResponseState> transaction_states;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.throttle_time_ms);
-    field(m.transaction_states);
-  }
 };
 
 // ---- ListTransactions
@@ -286,23 +172,13 @@ struct ListTransactionsRequest {
   std::vector<int64_t> producer_id_filters;
   int64_t duration_filter = -1;
 
-  static void Fields(auto& m, auto& field) {
-    field(m.state_filters);
-    field(m.producer_id_filters);
-    field(m.duration_filter, Since(1));
-  }
+  void Specs(FieldSpecs& field) const { field(duration_filter, Since(1)); }
 };
 
 struct ListTransactionsResponseState {
   std::string transactional_id;
   int64_t producer_id = 0;
   std::string transaction_state;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.transactional_id);
-    field(m.producer_id);
-    field(m.transaction_state);
-  }
 };
 
 struct ListTransactionsResponse {
@@ -310,13 +186,6 @@ struct ListTransactionsResponse {
   ErrorCode error_code = ErrorCode::kNone;
   std::vector<std::string> unknown_state_filters;
   std::vector<ListTransactionsResponseState> transaction_states;
-
-  static void Fields(auto& m, auto& field) {
-    field(m.throttle_time_ms);
-    field(m.error_code);
-    field(m.unknown_state_filters);
-    field(m.transaction_states);
-  }
 };
 
 }  // namespace flotilla::gateway::wire
