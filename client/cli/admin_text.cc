@@ -1,7 +1,8 @@
 #include "client/cli/admin_text.h"
 
 #include <cctype>
-#include <charconv>
+
+#include "storage/base/text.h"
 
 namespace flotilla::cli {
 
@@ -42,10 +43,8 @@ std::string PartitionText(const v1::PartitionRef& partition) {
 std::optional<v1::PartitionRef> ParsePartition(std::string_view text) {
   const size_t slash = text.rfind('/');
   if (slash == std::string_view::npos || slash == 0 || slash + 1 == text.size()) return std::nullopt;
-  const std::string_view number = text.substr(slash + 1);
-  int32_t partition = 0;
-  const auto [end, error] = std::from_chars(number.data(), number.data() + number.size(), partition);
-  if (error != std::errc() || end != number.data() + number.size() || partition < 0) return std::nullopt;
+  const int32_t partition = ParseNumber<int32_t>(text.substr(slash + 1)).value_or(-1);
+  if (partition < 0) return std::nullopt;
   v1::PartitionRef ref;
   // A topic of another namespace is written as TopicText shows it.
   const std::string_view topic = text.substr(0, slash);

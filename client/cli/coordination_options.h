@@ -1,7 +1,6 @@
 // Options shared by `lock`, `elect`, `kv` and `produce`.
 #pragma once
 
-#include <charconv>
 #include <cstdlib>
 #include <optional>
 #include <string>
@@ -10,6 +9,7 @@
 #include "client/cli/command_line.h"
 #include "client/cpp/coordination.h"
 #include "client/text/text.h"
+#include "storage/base/text.h"
 
 namespace flotilla::cli {
 
@@ -22,12 +22,11 @@ inline void AddFenceFlag(Command command, std::optional<client::Fence>& fence) {
   const auto take_from_environment = [&fence] {
     const char* name = std::getenv("FLOTILLA_LOCK_NAME");
     const char* token = std::getenv("FLOTILLA_LOCK_TOKEN");
-    const std::string_view digits = token == nullptr ? "" : token;
-    const auto parsed = std::from_chars(digits.data(), digits.data() + digits.size(), fence.emplace().token);
-    if (name == nullptr || parsed.ec != std::errc() || parsed.ptr != digits.data() + digits.size()) {
+    const std::optional<int64_t> number = ParseNumber<int64_t>(token == nullptr ? "" : token);
+    if (name == nullptr || !number) {
       RejectCommandLine("--fenced needs FLOTILLA_LOCK_NAME and FLOTILLA_LOCK_TOKEN, as flotilla lock run and elect set them");
     }
-    fence->name = client::AsPath(name);
+    fence = {.name = client::AsPath(name), .token = *number};
   };
   command.AddFlagCallback("--fenced", take_from_environment, "Write with the fencing token of the enclosing lock run or elect");
 }

@@ -5,11 +5,11 @@
 #include "client/cli/admin_text.h"
 #include "client/cli/table.h"
 #include "client/text/text.h"
+#include "storage/base/text.h"
 
 namespace flotilla::cli {
 
 std::string NameText(std::string_view name) {
-  constexpr std::string_view kHexDigits = "0123456789abcdef";
   // U+0080 to U+009F are control characters, and U+00A0 is a space.
   const auto starts_control = [name](size_t at) {
     return name[at] == '\xc2' && at + 1 < name.size() && static_cast<unsigned char>(name[at + 1]) <= 0xa0;
@@ -18,7 +18,7 @@ std::string NameText(std::string_view name) {
   for (size_t i = 0; i < name.size(); ++i) {
     const auto byte = static_cast<unsigned char>(name[i]);
     if (byte <= ' ' || byte == '\\' || byte == 0x7f || starts_control(i) || (i > 0 && starts_control(i - 1))) {
-      text += {'\\', 'x', kHexDigits[byte >> 4U], kHexDigits[byte & 0xfU]};
+      text += "\\x" + ToHex(name[i]);
     } else {
       text += name[i];
     }

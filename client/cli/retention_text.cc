@@ -2,10 +2,10 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <optional>
 
 #include "client/text/text.h"
+#include "storage/base/text.h"
 
 namespace flotilla::cli {
 namespace {
@@ -81,8 +81,7 @@ std::string PlainValue(std::string_view setting, const std::string& text) {
 std::string ReadableValue(std::string_view setting, const std::string& value) {
   if (!IsTime(setting) && !IsSize(setting)) return value;
   if (value == "-1") return value + (IsTime(setting) ? " (forever)" : " (no limit)");
-  int64_t number = 0;
-  std::from_chars(value.data(), value.data() + value.size(), number);
+  const int64_t number = ParseNumber<int64_t>(value).value_or(0);
   return value + " (" + (IsTime(setting) ? SpanText(number) : ByteText(number)) + ")";
 }
 

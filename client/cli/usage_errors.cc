@@ -2,27 +2,13 @@
 
 #include <CLI/CLI.hpp>
 #include <algorithm>
-#include <numeric>
 
 #include "client/cli/option_rules.h"
 #include "client/cpp/producer.h"
+#include "storage/base/text.h"
 
 namespace flotilla::cli {
 namespace {
-
-// The Levenshtein distance.
-size_t EditDistance(const std::string& a, const std::string& b) {
-  std::vector<size_t> row(b.size() + 1);
-  std::iota(row.begin(), row.end(), size_t{0});
-  for (size_t i = 1; i <= a.size(); ++i) {
-    size_t diagonal = std::exchange(row[0], i);
-    for (size_t k = 1; k <= b.size(); ++k) {
-      const size_t changed = diagonal + (a[i - 1] == b[k - 1] ? 0 : 1);
-      diagonal = std::exchange(row[k], std::min({changed, row[k] + 1, row[k - 1] + 1}));
-    }
-  }
-  return row.back();
-}
 
 // The closest of `known`. Empty: none is close enough.
 std::string Nearest(const std::string& word, const std::vector<std::string>& known) {

@@ -1,7 +1,6 @@
 // What the files of GroupConsumerCore and TransactionalMember share.
 #pragma once
 
-#include <charconv>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -9,6 +8,7 @@
 #include "client/cpp/consumer_core.h"
 #include "client/cpp/group_consumer.h"
 #include "flotilla/v1/group.pb.h"
+#include "storage/base/text.h"
 
 namespace flotilla::client::group_support {
 
@@ -21,10 +21,7 @@ inline TopicPartition PartitionOf(const GroupPlace& place) { return {.topic = pl
 inline std::string Name(const TopicPartition& partition) { return partition.topic + "/" + std::to_string(partition.partition); }
 
 inline std::optional<int64_t> NumberIn(const Error& error, std::string_view key) {
-  const std::optional<std::string> text = error.Metadata(key);
-  int64_t number = 0;
-  if (!text || std::from_chars(text->data(), text->data() + text->size(), number).ec != std::errc()) return std::nullopt;
-  return number;
+  return ParseNumber<int64_t>(error.Metadata(key).value_or(""));
 }
 
 inline GroupNotice NoticeOf(const v1::PollNotice& notice) {

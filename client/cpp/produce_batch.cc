@@ -1,11 +1,12 @@
 #include "client/cpp/produce_batch.h"
 
 #include <algorithm>
-#include <charconv>
 #include <string_view>
 
+#include "client/cpp/group_support.h"
 #include "client/cpp/wire_walk.h"
 #include "proto/partitioner.h"
+#include "storage/base/text.h"
 #include "storage/base/utf8.h"
 
 namespace flotilla::client {
@@ -29,13 +30,6 @@ size_t BytesOf(std::string_view set, int32_t count) {
   size_t end = 0;
   for (WireWalk walk(set); count > 0 && walk.Next(); --count) end = EndOf(set, walk);
   return end;
-}
-
-std::optional<int64_t> NumberOf(const Error& error, std::string_view key) {
-  const std::optional<std::string> text = error.Metadata(key);
-  int64_t number = 0;
-  if (!text || std::from_chars(text->data(), text->data() + text->size(), number).ec != std::errc()) return std::nullopt;
-  return number;
 }
 
 std::optional<int64_t> TimestampOf(std::string_view record) {
@@ -74,17 +68,7 @@ Error JudgeHeaders(std::string_view record, int64_t limit, const Error& refusal)
 // A printable header name, with non-text bytes escaped.
 std::string Readable(std::string_view name) {
   constexpr size_t kShown = 40;
-  constexpr std::string_view kDigits = "0123456789abcdef";
-  std::string text;
-  for (const char letter : name.substr(0, kShown)) {
-    const auto byte = static_cast<unsigned char>(letter);
-    if (byte >= 0x20 && byte < 0x7f) {
-      text += letter;
-    } else {
-      text += {'\\', 'x', kDigits[byte >> 4], kDigits[byte & 15]};
-    }
-  }
-  return text + (name.size() > kShown ? "..." : "");
+  return EscapeBytes(name.substr(0, kShown)) + (name.size() > kShown ? "..." : "");
 }
 
 Error JudgeHeaderNames(std::string_view record, const Error& refusal) {
@@ -161,7 +145,7 @@ std::vector<BatchPart> PartsBySize(std::string_view set, size_t limit) {
 // For the refusals of a compacted topic.
 std::vector<BatchPart> PartsByKey(std::string_view set, const Error& refusal, BatchTarget target) {
   const std::optional<std::string> field = refusal.Metadata("field");
-  const std::optional<int64_t> limit = NumberOf(refusal, "limit");
+  const std::optional<int64_t> limit = NumberIn(refusal, "limit");
   if (refusal.reason() == reasons::kLimitExceeded && limit) {
     return PartsByRecord(set, [&](std::string_view record) { return JudgeKeySize(record, *limit, refusal); });
   }
@@ -176,14 +160,14 @@ std::vector<BatchPart> PartsByKey(std::string_view set, const Error& refusal, Ba
 std::vector<BatchPart> PartsByRule(const ProduceBatch& batch, const Error& refusal, BatchTarget target) {
   const std::string_view set = batch.records.view();
   if (refusal.reason() == kRecordTooLarge) {
-    const std::optional<int64_t> limit = NumberOf(refusal, "limit");
+    const std::optional<int64_t> limit = NumberIn(refusal, "limit");
     if (limit) return PartsByRecord(set, [&](std::string_view record) { return JudgeSize(record, *limit, refusal); });
   }
   if (refusal.reason() == kCorruptRecords) {
     return PartsByRecord(set, [&](std::string_view record) { return JudgeHeaderNames(record, refusal); });
   }
   if (refusal.reason() == kTimestampOutOfRange) {
-    const std::optional<int64_t> limit_ms = NumberOf(refusal, "limit_ms");
+    const std::optional<int64_t> limit_ms = NumberIn(refusal, "limit_ms");
     if (limit_ms) return PartsByRecord(set, [&](std::string_view record) { return JudgeTime(record, *limit_ms, refusal); });
   }
   // Keys are checked before duplicates are: an earlier attempt may have been appended before the topic became compacted.
@@ -191,7 +175,7 @@ std::vector<BatchPart> PartsByRule(const ProduceBatch& batch, const Error& refus
   // Applies a limit on compressed bytes to the uncompressed size, so each part fits however well it compresses.
   if (const std::optional<size_t> limit = BatchLimitIn(refusal, batch.sent_bytes())) return PartsBySize(set, *limit);
   if (refusal.reason() == reasons::kLimitExceeded) {
-    const std::optional<int64_t> limit = NumberOf(refusal, "limit");
+    const std::optional<int64_t> limit = NumberIn(refusal, "limit");
     if (limit) return PartsByRecord(set, [&](std::string_view record) { return JudgeHeaders(record, *limit, refusal); });
   }
   return {};
@@ -266,8 +250,8 @@ std::unique_ptr<ProduceBatch> ProduceBatch::CutTold() {
 
 std::optional<size_t> BatchLimitIn(const Error& refusal, size_t batch_bytes) {
   if (refusal.reason() != reasons::kLimitExceeded) return std::nullopt;
-  const std::optional<int64_t> limit = NumberOf(refusal, "limit");
-  const std::optional<int64_t> value = NumberOf(refusal, "value");
+  const std::optional<int64_t> limit = NumberIn(refusal, "limit");
+  const std::optional<int64_t> value = NumberIn(refusal, "value");
   // Other things have limits, too.
   if (!limit || *limit <= 0 || value != static_cast<int64_t>(batch_bytes)) return std::nullopt;
   return static_cast<size_t>(*limit);
@@ -275,7 +259,7 @@ std::optional<size_t> BatchLimitIn(const Error& refusal, size_t batch_bytes) {
 
 std::vector<BatchPart> PartsByRefusal(const ProduceBatch& batch, const Error& refusal, BatchTarget target) {
   std::vector<BatchPart> parts = PartsByRule(batch, refusal, target);
-  const std::optional<int64_t> named = NumberOf(refusal, "record");
+  const std::optional<int64_t> named = NumberIn(refusal, "record");
   if (!parts.empty() || !named || batch.maybe_applied) return parts;
   int64_t number = target.records_cut;
   return PartsByRecord(batch.records.view(), [&](std::string_view) { return number++ == *named ? refusal : Error(); });

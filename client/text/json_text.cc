@@ -1,7 +1,6 @@
 #include "client/text/json_text.h"
 
 #include <array>
-#include <charconv>
 #include <cmath>
 #include <cstdint>
 #include <cstdlib>
@@ -9,6 +8,7 @@
 #include <vector>
 
 #include "client/text/encoding.h"
+#include "storage/base/text.h"
 
 namespace flotilla::cli {
 namespace {
@@ -18,9 +18,7 @@ bool IsJsonSpace(char c) { return c == ' ' || c == '\t' || c == '\r' || c == '\n
 // The code unit of the \uXXXX that `text` begins with.
 std::optional<uint32_t> CodeUnitOf(std::string_view text) {
   if (text.size() < 6 || !text.starts_with("\\u")) return std::nullopt;
-  uint32_t unit = 0;
-  const char* const end = text.data() + 6;
-  return std::from_chars(text.data() + 2, end, unit, 16).ptr == end ? std::optional(unit) : std::nullopt;
+  return ParseNumber<uint32_t>(text.substr(2, 4), 16);
 }
 
 // A method that returns false leaves the position at the error.

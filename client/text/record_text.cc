@@ -1,13 +1,13 @@
 #include "client/text/record_text.h"
 
 #include <algorithm>
-#include <charconv>
 #include <limits>
 #include <nlohmann/json.hpp>
 #include <ostream>
 
 #include "client/text/json_text.h"
 #include "client/text/text.h"
+#include "storage/base/text.h"
 
 namespace flotilla::cli {
 namespace {
@@ -46,10 +46,8 @@ client::Result<std::optional<std::string>> BytesFrom(std::string_view json) {
 }
 
 std::optional<int64_t> NumberFrom(std::string_view json, int64_t min, int64_t max) {
-  int64_t number = 0;
-  const auto [end, error] = std::from_chars(json.data(), json.data() + json.size(), number);
-  if (error != std::errc() || end != json.data() + json.size()) return std::nullopt;
-  return min <= number && number <= max ? std::optional(number) : std::nullopt;
+  const std::optional<int64_t> number = ParseNumber<int64_t>(json);
+  return number >= min && number <= max ? number : std::nullopt;
 }
 
 client::Error TakeHeader(std::string_view key, std::string_view value, OwnedRecord* record) {

@@ -9,6 +9,7 @@
 #include <ctime>
 
 #include "deploy/service/values.h"
+#include "storage/base/text.h"
 
 namespace flotilla::cli {
 namespace {
@@ -112,13 +113,6 @@ std::optional<int64_t> MillisOf(const CalendarTime& time) {
   return (static_cast<int64_t>(seconds) - int64_t{time.zone_minutes.value_or(0)} * 60) * 1000 + time.millis;
 }
 
-std::optional<int64_t> ParseWhole(std::string_view text) {
-  int64_t number = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;
-  return number;
-}
-
 }  // namespace
 
 std::string WrongUtf8(const std::string& text) { return IsUtf8(text) ? "" : "'" + Excerpt(text) + "' is not UTF-8"; }
@@ -186,7 +180,7 @@ std::optional<int64_t> ParseBytes(std::string_view text) {
 
 std::optional<int64_t> ParseWholeNumber(std::string_view text) {
   if (!IsBareNumber(text)) return std::nullopt;
-  if (text.find_first_of("eE") == std::string_view::npos) return ParseWhole(text);
+  if (text.find_first_of("eE") == std::string_view::npos) return ParseNumber<int64_t>(text);
   constexpr double kExactMax = 9'007'199'254'740'992.0;  // 2^53
   const double number = ParseMeasure(text).value_or(Measure()).number;
   if (number > kExactMax || number != std::floor(number)) return std::nullopt;
@@ -205,7 +199,7 @@ std::optional<int64_t> ParseTime(std::string_view text, int64_t now_ms) {
     if (!ago) return std::nullopt;
     return now_ms - std::chrono::duration_cast<std::chrono::milliseconds>(*ago).count();
   }
-  if (const auto number = ParseWhole(text)) {
+  if (const auto number = ParseNumber<int64_t>(text)) {
     const bool is_millis = *number == 0 || (*number >= kMillisMin && *number <= kMillisMax);
     return is_millis ? number : std::nullopt;
   }
@@ -225,7 +219,7 @@ std::string CountText(int64_t count, std::string_view noun) {
 std::string WrongTime(std::string_view text) {
   const std::string what = "'" + std::string(text) + "' ";
   const std::string forms = "use 2026-01-31T12:00:00Z, milliseconds since 1970, or -10m for ten minutes ago";
-  if (const auto number = ParseWhole(text); number && *number > 0) {
+  if (const auto number = ParseNumber<int64_t>(text); number && *number > 0) {
     const std::string digits(text);
     if (digits.size() == 8) {
       const std::string day = digits.substr(0, 4) + "-" + digits.substr(4, 2) + "-" + digits.substr(6);

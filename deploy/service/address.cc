@@ -4,7 +4,8 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
+
+#include "storage/base/text.h"
 
 namespace flotilla::config {
 namespace {
@@ -44,10 +45,9 @@ Result<uint16_t> ParsePort(std::string_view text, const std::string& example) {
   const auto refusal = [&example] { return Refuse("the port is a number up to 65535, as in 10.0.0.1:" + example); };
   if (text.empty() || text.size() > 5 || !std::all_of(text.begin(), text.end(), IsDigit)) return refusal();
   if (text.size() > 1 && text.front() == '0') return Refuse("write the port without leading zeros");
-  uint32_t port = 0;
-  std::from_chars(text.data(), text.data() + text.size(), port);
-  if (port > 65535) return refusal();
-  return static_cast<uint16_t>(port);
+  const std::optional<uint16_t> port = ParseNumber<uint16_t>(text);
+  if (!port) return refusal();
+  return *port;
 }
 
 }  // namespace

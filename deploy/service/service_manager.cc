@@ -5,11 +5,12 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <charconv>
 #include <chrono>
 #include <cstddef>
 #include <cstdlib>
 #include <cstring>
+
+#include "storage/base/text.h"
 
 namespace flotilla {
 namespace {
@@ -25,21 +26,14 @@ std::string TakeVariable(const char* name) {
   return text;
 }
 
-// 0: not a number.
-uint64_t NumberOf(const std::string& text) {
-  uint64_t number = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  return error == std::errc() && end == text.data() + text.size() ? number : 0;
-}
-
 }  // namespace
 
 ServiceManager ServiceManager::FromEnvironment() {
   std::string socket = TakeVariable("NOTIFY_SOCKET");
-  const uint64_t micros = NumberOf(TakeVariable("WATCHDOG_USEC"));
+  const uint64_t micros = ParseNumber<uint64_t>(TakeVariable("WATCHDOG_USEC")).value_or(0);
   const std::string pid = TakeVariable("WATCHDOG_PID");
   std::optional<Duration> watchdog;
-  const bool meant = pid.empty() || NumberOf(pid) == static_cast<uint64_t>(::getpid());
+  const bool meant = pid.empty() || ParseNumber<pid_t>(pid) == ::getpid();
   if (micros > 0 && meant) watchdog = std::chrono::microseconds(micros);
   return ServiceManager(std::move(socket), watchdog);
 }

@@ -7,6 +7,8 @@
 #include <optional>
 #include <utility>
 
+#include "storage/base/text.h"
+
 namespace flotilla::config {
 namespace {
 
@@ -248,10 +250,9 @@ class Normalizer {
 
   void Put(char32_t c, size_t column) {
     if (c < kWrongByte) return PutUtf8(c, &plain_.text);
-    static constexpr char kHex[] = "0123456789abcdef";
     if (plain_.errors.size() < kErrorsMax) {
       plain_.errors.push_back({{.line = line_, .column = static_cast<int>(column) + 1},
-                               std::string("byte 0x") + kHex[c >> 4 & 15] + kHex[c & 15] + " is not valid UTF-8; save the file as UTF-8"});
+                               "byte 0x" + ToHex(static_cast<char>(c)) + " is not valid UTF-8; save the file as UTF-8"});
     }
   }
 

@@ -9,6 +9,8 @@
 #include <optional>
 #include <sstream>
 
+#include "storage/base/text.h"
+
 namespace flotilla::config {
 namespace {
 
@@ -150,8 +152,7 @@ std::vector<YamlError> CheckCharacters(std::string_view text) {
       errors.push_back({place, "a tab at the beginning of a line; indent with spaces"});
       indentation = false;
     } else if ((byte < 0x20 && c != '\t' && c != '\r') || byte == 0x7f || byte >= 0xf8) {
-      static constexpr char kHex[] = "0123456789abcdef";
-      errors.push_back({place, std::string("byte 0x") + kHex[byte >> 4] + kHex[byte & 15] + " is not text; write the file in UTF-8"});
+      errors.push_back({place, "byte 0x" + ToHex(c) + " is not text; write the file in UTF-8"});
     }
     if (c != ' ') indentation = false;
     ++place.column;
@@ -224,14 +225,13 @@ std::string YamlScalar(std::string_view text) {
   const bool word = std::find(kWords.begin(), kWords.end(), text) == kWords.end();
   const bool safe_ends = !text.empty() && text.front() != ':' && text.front() != '-' && text.back() != ':';
   if (word && safe_ends && std::all_of(text.begin(), text.end(), plain)) return std::string(text);
-  static constexpr char kHex[] = "0123456789abcdef";
   std::string quoted = "\"";
   for (const char c : text) {
     const auto byte = static_cast<unsigned char>(c);
     if (c == '"' || c == '\\') {
       quoted += {'\\', c};
     } else if (byte < 0x20 || byte == 0x7f) {
-      quoted += {'\\', 'x', kHex[byte >> 4], kHex[byte & 15]};
+      quoted += "\\x" + ToHex(c);
     } else {
       quoted += c;
     }

@@ -35,7 +35,6 @@ flotilla_library(
     calls/preview.cc
     calls/producer_calls.cc
     calls/recovery_calls.cc
-    calls/replication_calls.cc
     calls/scan_records.cc
     calls/topic_calls.cc
     calls/transaction_owners.cc

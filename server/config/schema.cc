@@ -6,6 +6,7 @@
 
 #include "deploy/service/values.h"
 #include "storage/base/limits.h"
+#include "storage/base/text.h"
 
 namespace flotilla::config {
 namespace {
@@ -303,22 +304,6 @@ constexpr bool InOrderOfSections() {
   return section + 1 == kSections.size();
 }
 static_assert(InOrderOfSections(), "keys stand in the order of their sections, and every section has one");
-
-// How many letters have to change (Levenshtein).
-size_t EditDistance(std::string_view a, std::string_view b) {
-  std::vector<size_t> row(b.size() + 1);
-  for (size_t j = 0; j <= b.size(); ++j) row[j] = j;
-  for (size_t i = 1; i <= a.size(); ++i) {
-    size_t diagonal = row[0];
-    row[0] = i;
-    for (size_t j = 1; j <= b.size(); ++j) {
-      const size_t above = row[j];
-      row[j] = std::min({above + 1, row[j - 1] + 1, diagonal + (a[i - 1] == b[j - 1] ? 0 : 1)});
-      diagonal = above;
-    }
-  }
-  return row[b.size()];
-}
 
 // Keeps the candidate that is most like a word, if it is like it at all.
 class Suggestion {

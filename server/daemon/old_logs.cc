@@ -4,13 +4,14 @@
 #include <sys/types.h>
 
 #include <cerrno>
-#include <charconv>
 #include <filesystem>
 #include <map>
 #include <optional>
 #include <string_view>
 #include <system_error>
 #include <vector>
+
+#include "storage/base/text.h"
 
 namespace flotilla {
 namespace {
@@ -34,9 +35,8 @@ std::optional<LogFile> Parse(const fs::path& path) {
   LogFile file{.path = path,
                .series = name.substr(0, before_time) + name.substr(before_pid),
                .time = name.substr(before_time + 1, before_pid - before_time - 1)};
-  const char* const end = name.data() + name.size();
-  const auto [stop, error] = std::from_chars(name.data() + before_pid + 1, end, file.pid);
-  if (error != std::errc() || stop != end || file.pid <= 0 || file.time.size() != 15 || file.time[8] != '-') return std::nullopt;
+  file.pid = ParseNumber<pid_t>(name.substr(before_pid + 1)).value_or(0);
+  if (file.pid <= 0 || file.time.size() != 15 || file.time[8] != '-') return std::nullopt;
   return file;
 }
 

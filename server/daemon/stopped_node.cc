@@ -20,6 +20,7 @@
 #include "server/partition/partition_machine.h"
 #include "server/partition/topic_mode.h"
 #include "server/partition/transaction_marker.h"
+#include "storage/base/text.h"
 #include "storage/rocks/stopped_store.h"
 
 namespace flotilla {
@@ -32,18 +33,7 @@ constexpr std::chrono::seconds kProgressEvery{2};
 
 // Printable, and no longer than is good.
 std::string Shown(std::string_view bytes) {
-  constexpr char kHex[] = "0123456789abcdef";
-  std::string text = "\"";
-  for (const char c : bytes.substr(0, kShownKeyBytes)) {
-    if (c >= ' ' && c < 127 && c != '"' && c != '\\') {
-      text += c;
-    } else {
-      text += "\\x";
-      text += kHex[static_cast<unsigned char>(c) >> 4];
-      text += kHex[static_cast<unsigned char>(c) & 15];
-    }
-  }
-  return text + (bytes.size() > kShownKeyBytes ? "\"..." : "\"");
+  return '"' + EscapeBytes(bytes.substr(0, kShownKeyBytes), R"("\)") + (bytes.size() > kShownKeyBytes ? "\"..." : "\"");
 }
 
 class Progress {

@@ -1,10 +1,10 @@
 #include "server/errors/error_codec.h"
 
-#include <charconv>
 #include <map>
 #include <string>
 
 #include "server/errors/refusal.h"
+#include "storage/base/text.h"
 
 namespace flotilla {
 namespace {
@@ -23,12 +23,7 @@ bool IsOurs(std::string_view detail) {
 }
 
 std::optional<int64_t> NumberIn(const Status& status, std::string_view detail) {
-  const std::optional<std::string> text = status.Detail(detail);
-  if (!text) return std::nullopt;
-  int64_t number = 0;
-  const auto [end, failed] = std::from_chars(text->data(), text->data() + text->size(), number);
-  if (failed != std::errc() || end != text->data() + text->size()) return std::nullopt;
-  return number;
+  return ParseNumber<int64_t>(status.Detail(detail).value_or(""));
 }
 
 // Without its prefix; empty for a number that the catalogue does not have, and for UNSPECIFIED.

@@ -2,6 +2,8 @@
 
 #include <array>
 
+#include "storage/base/text.h"
+
 namespace flotilla {
 namespace {
 
@@ -148,9 +150,14 @@ std::optional<Refusal> RefusalByName(std::string_view name) {
   return std::nullopt;
 }
 
+Status WrongField(std::string_view field, std::string message) {
+  return Status(Reason::kInvalidArgument, std::move(message)).With("field", std::string(field));
+}
+Status InvalidField(std::string_view field, const std::string& problem) { return WrongField(field, std::string(field) + " " + problem); }
+Status NodeStopping() { return Status(Reason::kShuttingDown, "this node is about to stop; use another node"); }
+
 std::string Quoted(std::string_view text) {
   static constexpr size_t kShownMax = 64;
-  static constexpr char kDigits[] = "0123456789abcdef";
   std::string quoted = "\"";
   for (const char c : text.substr(0, kShownMax)) {
     const auto byte = static_cast<unsigned char>(c);
@@ -158,9 +165,7 @@ std::string Quoted(std::string_view text) {
       quoted += '\\';
       quoted += c;
     } else if (byte < 0x20 || byte >= 0x7F) {
-      quoted += "\\x";
-      quoted += kDigits[byte >> 4];
-      quoted += kDigits[byte & 0x0F];
+      quoted += "\\x" + ToHex(c);
     } else {
       quoted += c;
     }

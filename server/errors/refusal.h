@@ -14,6 +14,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "storage/base/status.h"
 
@@ -118,6 +119,17 @@ Status Refuse(Refusal refusal, std::string message);
 Refusal RefusalOf(const Status& status);
 // By RefusalName; nothing for any other text.
 std::optional<Refusal> RefusalByName(std::string_view name);
+
+// INVALID_ARGUMENT, with the field's name as a detail.
+Status WrongField(std::string_view field, std::string message);
+// The same with a message that begins with the field's name.
+Status InvalidField(std::string_view field, const std::string& problem);
+// LIMIT_EXCEEDED.
+Status OverLimit(std::string_view field, std::string message, auto value, auto limit) {
+  const Status status(Reason::kLimitExceeded, std::move(message));
+  return status.With("field", std::string(field)).With("limit", std::to_string(limit)).With("value", std::to_string(value));
+}
+Status NodeStopping();
 
 // A caller's text as it is shown in an error: quoted, what cannot be printed escaped, shortened when long.
 std::string Quoted(std::string_view text);

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "server/errors/refusal.h"
 #include "server/feature_levels.h"
 #include "server/metadata/config_schema.h"
 #include "server/metadata/dead_letter_topics.h"
@@ -38,9 +39,7 @@ uint32_t LevelOf(std::string_view name, std::string_view value) {
   return name.ends_with("tombstone_retention_ms") ? feature::kCompactedTopics.level : 0;
 }
 
-Status Refused(std::string_view setting, std::string message) {
-  return Status(Reason::kInvalidArgument, std::move(message)).With("field", std::string(setting));
-}
+Status Refused(std::string_view setting, std::string message) { return WrongField(setting, std::move(message)); }
 
 Topic WithSettings(Topic topic, const std::map<std::string, std::string>& set, const std::vector<std::string>& reset) {
   for (const auto& [name, value] : set) topic.configs.insert_or_assign(name, value);
@@ -159,10 +158,9 @@ std::vector<std::string> CleanupConsequences(const std::map<std::string, std::st
 
 Status CheckMayGrow(const Topic& topic) {
   if (!IsCompacted(topic) || HasFreeKeyPlacement(topic)) return {};
-  return Status(Reason::kInvalidArgument, "topic " + Quoted(topic.name) +
-                                              " is compacted, and keys would move to other partitions; create another "
-                                              "one with more partitions and copy the records, or set key_placement=free")
-      .With("field", "partition_count");
+  return WrongField("partition_count", "topic " + Quoted(topic.name) +
+                                           " is compacted, and keys would move to other partitions; create another "
+                                           "one with more partitions and copy the records, or set key_placement=free");
 }
 
 Status CheckKeyDeterminesPartition(const Topic& topic) {

@@ -2,14 +2,15 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <limits>
 #include <vector>
 
+#include "server/errors/refusal.h"
 #include "server/feature_levels.h"
 #include "server/metadata/compacted_topics.h"
 #include "server/metadata/dead_letter_topics.h"
 #include "server/metadata/limits.h"
+#include "storage/base/text.h"
 
 namespace flotilla::metadata {
 namespace {
@@ -229,22 +230,6 @@ std::string NameIn(ConfigScope scope, const ConfigKey& key) {
 
 bool IsIn(ConfigScope scope, const ConfigKey& key) { return scope == ConfigScope::kCluster ? key.InCluster() : key.scope == scope; }
 
-// How many letters have to change (Levenshtein).
-size_t EditDistance(std::string_view a, std::string_view b) {
-  std::vector<size_t> row(b.size() + 1);
-  for (size_t j = 0; j <= b.size(); ++j) row[j] = j;
-  for (size_t i = 1; i <= a.size(); ++i) {
-    size_t diagonal = row[0];
-    row[0] = i;
-    for (size_t j = 1; j <= b.size(); ++j) {
-      const size_t above = row[j];
-      row[j] = std::min({above + 1, row[j - 1] + 1, diagonal + (a[i - 1] == b[j - 1] ? 0 : 1)});
-      diagonal = above;
-    }
-  }
-  return row[b.size()];
-}
-
 // Sorted, so that Kafka's min.compaction.lag.ms has those of compaction_lag_ms_min.
 std::vector<std::string_view> WordsOfSetting(std::string_view name) {
   std::vector<std::string_view> words;
@@ -274,12 +259,9 @@ std::string MostAlike(ConfigScope scope, std::string_view name) {
 }
 
 std::optional<int64_t> ParseInteger(std::string_view text) {
-  int64_t number = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;
+  const std::optional<int64_t> number = ParseNumber<int64_t>(text);
   // One text per number, so that equal settings look equal.
-  if (text != std::to_string(number)) return std::nullopt;
-  return number;
+  return number && text == std::to_string(*number) ? number : std::nullopt;
 }
 
 bool IsChoice(std::string_view choices, std::string_view value) {
@@ -303,19 +285,16 @@ Status CheckKafkaConfigName(std::string_view name) {
   const bool valid = name.size() > kKafkaPrefix.size() && name.size() <= limits::kKafkaConfigNameBytesMax &&
                      name.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789._-") == std::string_view::npos;
   if (valid) return {};
-  return Status(Reason::kInvalidArgument, Quoted(name) +
-                                              " is not the name of a Kafka config; write \"kafka.\" and a-z 0-9 . _ -, at most " +
-                                              std::to_string(limits::kKafkaConfigNameBytesMax) + " characters in all")
-      .With("field", "config");
+  return WrongField("config", Quoted(name) + " is not the name of a Kafka config; write \"kafka.\" and a-z 0-9 . _ -, at most " +
+                                  std::to_string(limits::kKafkaConfigNameBytesMax) + " characters in all");
 }
 
 Status CheckKafkaConfigValue(std::string_view name, std::string_view value) {
   if (value.size() <= limits::kKafkaConfigValueBytesMax) return {};
-  return Status(Reason::kLimitExceeded, "the value of setting " + std::string(name) + " has " + std::to_string(value.size()) +
-                                            " bytes; the limit is " + std::to_string(limits::kKafkaConfigValueBytesMax))
-      .With("field", std::string(name))
-      .With("limit", limits::kKafkaConfigValueBytesMax)
-      .With("value", value.size());
+  return OverLimit(name,
+                   "the value of setting " + std::string(name) + " has " + std::to_string(value.size()) + " bytes; the limit is " +
+                       std::to_string(limits::kKafkaConfigValueBytesMax),
+                   value.size(), limits::kKafkaConfigValueBytesMax);
 }
 
 }  // namespace

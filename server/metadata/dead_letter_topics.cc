@@ -43,18 +43,15 @@ std::string DeadLettersOfValue(const std::set<std::string>& sources) {
 Status CheckDeadLettersOf(std::string_view value) {
   const std::string setting(kDeadLettersOfSetting);
   if (value.size() > kDeadLettersOfBytesMax) {
-    return Status(Reason::kLimitExceeded, "the value of setting " + setting + " has " + std::to_string(value.size()) +
-                                              " bytes; the limit is " + std::to_string(kDeadLettersOfBytesMax))
-        .With("field", setting)
-        .With("limit", kDeadLettersOfBytesMax)
-        .With("value", value.size());
+    return OverLimit(setting,
+                     "the value of setting " + setting + " has " + std::to_string(value.size()) + " bytes; the limit is " +
+                         std::to_string(kDeadLettersOfBytesMax),
+                     value.size(), kDeadLettersOfBytesMax);
   }
   for (const std::string& name : SplitTopicList(value)) {
     const Status valid = CheckTopicName(name);
     if (valid.ok()) continue;
-    return Status(Reason::kInvalidArgument,
-                  "setting " + setting + " takes topic names separated by commas, but " + std::string(valid.message()))
-        .With("field", setting);
+    return WrongField(setting, "setting " + setting + " takes topic names separated by commas, but " + std::string(valid.message()));
   }
   return {};
 }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "server/errors/refusal.h"
 #include "server/metadata/request_memory.h"
 
 namespace flotilla::metadata {
@@ -27,9 +28,7 @@ Status NothingToUndelete(const TopicSelector& selector) {
 
 Result<Decision> Undelete(const UndeleteTopic& request, const Image& image) {
   const TopicSelector& selector = request.topic;
-  if (selector.name.empty() && selector.id.nil()) {
-    return Status(Reason::kInvalidArgument, "no topic is specified; give its name, its id, or both").With("field", "topic");
-  }
+  if (selector.name.empty() && selector.id.nil()) return WrongField("topic", "no topic is specified; give its name, its id, or both");
   const Topic* topic = FindSoftDeleted(selector, image);
   if (topic == nullptr) {
     // The topic is already undeleted.

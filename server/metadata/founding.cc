@@ -5,6 +5,7 @@
 #include <set>
 #include <string>
 
+#include "server/errors/refusal.h"
 #include "server/metadata/limits.h"
 #include "server/metadata/node_rules.h"
 
@@ -14,15 +15,10 @@ namespace {
 NodeId IdAt(size_t position) { return NodeId{position + 1}; }
 
 Status CheckFounders(std::span<const FounderAnswer> answers) {
-  if (answers.empty()) {
-    return Status(Reason::kInvalidArgument, "no nodes to found a cluster with; name at least one").With("field", "nodes");
-  }
+  if (answers.empty()) return WrongField("nodes", "no nodes to found a cluster with; name at least one");
   if (answers.size() > limits::kNodesMax) {
-    return Status(Reason::kLimitExceeded,
-                  std::to_string(answers.size()) + " founders; the limit is " + std::to_string(limits::kNodesMax) + " nodes")
-        .With("field", "nodes")
-        .With("limit", limits::kNodesMax)
-        .With("value", answers.size());
+    return OverLimit("nodes", std::to_string(answers.size()) + " founders; the limit is " + std::to_string(limits::kNodesMax) + " nodes",
+                     answers.size(), limits::kNodesMax);
   }
   std::set<Uuid> uuids;
   std::set<std::string> addresses;
@@ -36,12 +32,10 @@ Status CheckFounders(std::span<const FounderAnswer> answers) {
     }
     FLOTILLA_RETURN_IF_ERROR(CheckDescription(node));
     if (!uuids.insert(node.uuid).second) {
-      return Status(Reason::kInvalidArgument, "two founders have the UUID " + node.uuid.ToString() + "; was a data directory copied?")
-          .With("field", "node_uuid");
+      return WrongField("node_uuid", "two founders have the UUID " + node.uuid.ToString() + "; was a data directory copied?");
     }
     if (!addresses.insert(node.peer_address).second) {
-      return Status(Reason::kInvalidArgument, "two founders have the address " + node.peer_address + "; give each an address of its own")
-          .With("field", "peer_address");
+      return WrongField("peer_address", "two founders have the address " + node.peer_address + "; give each an address of its own");
     }
   }
   return {};

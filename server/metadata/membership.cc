@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <limits>
 
+#include "server/errors/refusal.h"
 #include "server/metadata/limits.h"
 #include "server/metadata/node_rules.h"
 
@@ -126,11 +127,8 @@ Result<Decision> DecideRegistration(const RegisterNode& request, const Image& im
     if (decision.outcome.repeated) return decision;
   } else {
     if (image.nodes.size() >= limits::kNodesMax) {
-      return Status(Reason::kLimitExceeded,
-                    "the cluster has " + std::to_string(image.nodes.size()) + " nodes, dead ones included, which is the limit")
-          .With("field", "nodes")
-          .With("limit", limits::kNodesMax)
-          .With("value", image.nodes.size() + 1);
+      return OverLimit("nodes", "the cluster has " + std::to_string(image.nodes.size()) + " nodes, dead ones included, which is the limit",
+                       image.nodes.size() + 1, limits::kNodesMax);
     }
     decision.outcome.node = image.next_node;
   }

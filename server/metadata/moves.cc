@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "server/errors/refusal.h"
 #include "server/metadata/config_schema.h"
 #include "server/metadata/node_rules.h"
 #include "server/metadata/placement.h"
@@ -87,11 +88,10 @@ Status CheckTarget(const PartitionChoice& choice, NodeId to, const Image& image)
   const uint64_t replicas_max = NodeReplicasMax(image);
   const uint64_t replicas = image.LoadOf(to).replicas;
   if (replicas < replicas_max) return {};
-  return Status(Reason::kLimitExceeded, "node " + std::to_string(to.value()) + " has " + std::to_string(replicas) +
-                                            " replicas; the limit is " + std::to_string(replicas_max))
-      .With("field", "to_node_id")
-      .With("limit", replicas_max)
-      .With("value", replicas + 1);
+  return OverLimit(
+      "to_node_id",
+      "node " + std::to_string(to.value()) + " has " + std::to_string(replicas) + " replicas; the limit is " + std::to_string(replicas_max),
+      replicas + 1, replicas_max);
 }
 
 // NOT_ENOUGH_NODES, LIMIT_EXCEEDED.

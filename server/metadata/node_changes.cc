@@ -5,6 +5,7 @@
 #include <string>
 #include <utility>
 
+#include "server/errors/refusal.h"
 #include "server/metadata/config_schema.h"
 #include "server/metadata/moves.h"
 #include "server/metadata/node_rules.h"
@@ -112,12 +113,10 @@ Status CheckRoom(const Node& node, const Image& image) {
   uint64_t replicas = 0;
   ForEachWantedOn(image, node.id, [&](const Topic&, const Partition&) { ++replicas; });
   if (replicas <= room) return {};
-  return Status(Reason::kLimitExceeded, Describe(node) + " has " + std::to_string(replicas) +
-                                            " replicas, and the others have capacity for " + std::to_string(room) +
-                                            "; a node holds at most " + std::to_string(replicas_max) + ". Add nodes first")
-      .With("field", "node_id")
-      .With("limit", room)
-      .With("value", replicas);
+  return OverLimit("node_id",
+                   Describe(node) + " has " + std::to_string(replicas) + " replicas, and the others have capacity for " +
+                       std::to_string(room) + "; a node holds at most " + std::to_string(replicas_max) + ". Add nodes first",
+                   replicas, room);
 }
 
 Status CheckDecommission(const Node& node, const Image& image) {

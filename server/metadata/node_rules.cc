@@ -1,9 +1,10 @@
 #include "server/metadata/node_rules.h"
 
 #include <algorithm>
-#include <charconv>
 
+#include "server/errors/refusal.h"
 #include "server/metadata/limits.h"
+#include "storage/base/text.h"
 
 namespace flotilla::metadata {
 namespace {
@@ -16,17 +17,14 @@ struct TextField {
 
 Status CheckText(const TextField& text) {
   if (text.value.size() > text.bytes_max) {
-    return Status(Reason::kLimitExceeded, std::string(text.field) + " " + Quoted(text.value) + " has " + std::to_string(text.value.size()) +
-                                              " bytes; the limit is " + std::to_string(text.bytes_max))
-        .With("field", std::string(text.field))
-        .With("limit", text.bytes_max)
-        .With("value", text.value.size());
+    return OverLimit(text.field,
+                     std::string(text.field) + " " + Quoted(text.value) + " has " + std::to_string(text.value.size()) +
+                         " bytes; the limit is " + std::to_string(text.bytes_max),
+                     text.value.size(), text.bytes_max);
   }
   const bool printable = std::all_of(text.value.begin(), text.value.end(), [](char c) { return c >= 0x20 && c < 0x7F; });
   if (!printable) {
-    return Status(Reason::kInvalidArgument,
-                  std::string(text.field) + " " + Quoted(text.value) + " has characters that cannot be printed; use ASCII")
-        .With("field", std::string(text.field));
+    return WrongField(text.field, std::string(text.field) + " " + Quoted(text.value) + " has characters that cannot be printed; use ASCII");
   }
   return {};
 }
@@ -34,36 +32,27 @@ Status CheckText(const TextField& text) {
 bool IsHostAndPort(std::string_view address) {
   const size_t colon = address.rfind(':');
   if (colon == std::string_view::npos || colon == 0) return false;
-  const std::string_view port_text = address.substr(colon + 1);
-  uint32_t port = 0;
-  const auto [end, error] = std::from_chars(port_text.data(), port_text.data() + port_text.size(), port);
-  return error == std::errc() && end == port_text.data() + port_text.size() && port >= 1 && port <= 65535 &&
-         address.find_first_of(" /") == std::string_view::npos;
+  return ParseNumber<uint16_t>(address.substr(colon + 1)) > 0 && address.find_first_of(" /") == std::string_view::npos;
 }
 
 Status CheckAddress(std::string_view field, std::string_view address) {
   FLOTILLA_RETURN_IF_ERROR(CheckText({field, address, limits::kAddressBytesMax}));
   if (IsHostAndPort(address)) return {};
-  return Status(Reason::kInvalidArgument,
-                std::string(field) + " " + Quoted(address) + " is not host:port with a port of 1..65535, such as node1:9651")
-      .With("field", std::string(field));
+  return InvalidField(field, Quoted(address) + " is not host:port with a port of 1..65535, such as node1:9651");
 }
 
 }  // namespace
 
 Status CheckDescription(const NodeDescription& description) {
-  if (description.uuid.nil()) {
-    return Status(Reason::kInvalidArgument, "node_uuid is missing; a node makes one with its data directory").With("field", "node_uuid");
-  }
+  if (description.uuid.nil()) return InvalidField("node_uuid", "is missing; a node makes one with its data directory");
   FLOTILLA_RETURN_IF_ERROR(CheckAddress("client_address", description.client_address));
   FLOTILLA_RETURN_IF_ERROR(CheckAddress("peer_address", description.peer_address));
   FLOTILLA_RETURN_IF_ERROR(CheckText({"name", description.name, limits::kNodeNameBytesMax}));
   FLOTILLA_RETURN_IF_ERROR(CheckText({"rack", description.rack, limits::kRackBytesMax}));
   FLOTILLA_RETURN_IF_ERROR(CheckText({"software_version", description.software_version, limits::kSoftwareVersionBytesMax}));
   if (description.features.min == 0 || description.features.min > description.features.max) {
-    return Status(Reason::kInvalidArgument, "feature levels " + std::to_string(description.features.min) + "-" +
-                                                std::to_string(description.features.max) + " are not a range that begins at 1 or later")
-        .With("field", "feature_levels");
+    return WrongField("feature_levels", "feature levels " + std::to_string(description.features.min) + "-" +
+                                            std::to_string(description.features.max) + " are not a range that begins at 1 or later");
   }
   return {};
 }

@@ -3,6 +3,7 @@
 #include <string>
 #include <utility>
 
+#include "server/errors/refusal.h"
 #include "server/metadata/request_memory.h"
 
 namespace flotilla::metadata {
@@ -28,8 +29,7 @@ Record Reserved(const Image& image, NodeId node, uint32_t count) {
 Status CheckLatest(const ProducerEpoch& caller, const Image& image) {
   const std::string name = "producer " + std::to_string(caller.id);
   if (caller.id == 0 || caller.id >= image.next_producer) {
-    return Status(Reason::kInvalidArgument, name + " was never assigned; leave producer_id at 0 to get a new one")
-        .With("field", "producer_id");
+    return WrongField("producer_id", name + " was never assigned; leave producer_id at 0 to get a new one");
   }
   const RaisedProducer* raised = image.FindRaised(caller.id);
   if (raised != nullptr && raised->latest.epoch != caller.epoch) {
@@ -41,11 +41,10 @@ Status CheckLatest(const ProducerEpoch& caller, const Image& image) {
         .With("epoch", uint64_t{raised->latest.epoch});
   }
   if (caller.epoch < limits::kProducerEpochMax) return {};
-  return Status(Reason::kLimitExceeded, name + " has no epoch above " + std::to_string(caller.epoch) +
-                                            ", which is the limit; leave producer_id at 0 to get a new one")
-      .With("field", "producer_epoch")
-      .With("limit", uint64_t{limits::kProducerEpochMax})
-      .With("value", uint64_t{caller.epoch});
+  return OverLimit(
+      "producer_epoch",
+      name + " has no epoch above " + std::to_string(caller.epoch) + ", which is the limit; leave producer_id at 0 to get a new one",
+      uint64_t{caller.epoch}, uint64_t{limits::kProducerEpochMax});
 }
 
 Result<Decision> NewProducer(const Image& image) {
@@ -87,15 +86,11 @@ Result<Decision> DecideProducer(const InitProducer& request, const Image& image,
 
 Result<Decision> DecideProducerIds(const ReserveProducerIds& request, const Image& image) {
   FLOTILLA_RETURN_IF_ERROR(CheckInitialized(image));
-  if (request.count == 0) {
-    return Status(Reason::kInvalidArgument, "no ids of producers; ask for at least 1").With("field", "count");
-  }
+  if (request.count == 0) return WrongField("count", "no ids of producers; ask for at least 1");
   if (request.count > limits::kProducerIdBlock) {
-    return Status(Reason::kLimitExceeded,
-                  std::to_string(request.count) + " ids of producers at once; the limit is " + std::to_string(limits::kProducerIdBlock))
-        .With("field", "count")
-        .With("limit", uint64_t{limits::kProducerIdBlock})
-        .With("value", uint64_t{request.count});
+    return OverLimit("count",
+                     std::to_string(request.count) + " ids of producers at once; the limit is " + std::to_string(limits::kProducerIdBlock),
+                     uint64_t{request.count}, uint64_t{limits::kProducerIdBlock});
   }
   if (image.FindNode(request.node) == nullptr) {
     return Refuse(Refusal::kNodeNotFound, "node " + std::to_string(request.node.value()) + " is not part of the cluster")

@@ -6,7 +6,9 @@
 #include <tuple>
 #include <utility>
 
+#include "server/errors/refusal.h"
 #include "server/feature_levels.h"
+#include "server/metadata/compacted_topics.h"
 #include "server/metadata/config_schema.h"
 #include "server/metadata/limits.h"
 #include "server/metadata/moves.h"
@@ -31,23 +33,13 @@ Record FactorOf(const Topic& topic, uint32_t replication_factor) {
   return out;
 }
 
-Status CheckLevel(const Image& image) {
-  if (image.feature_level() >= feature::kReplicationFactorChange.level) return {};
-  return Refuse(Refusal::kUnsupported, "the replicas of a topic can be changed from feature level " +
-                                           std::to_string(feature::kReplicationFactorChange.level) + " on, and the cluster is at " +
-                                           std::to_string(image.feature_level()) +
-                                           "; when all nodes run the new version, raise it with: flotilla cluster upgrade")
-      .With("feature_level", image.feature_level())
-      .With("needed", feature::kReplicationFactorChange.level);
-}
-
 // Nobody would notice that all committed offsets have a single replica until its disk is lost.
 Status CheckSystemTopic(const Topic& topic, int64_t replication_factor, const Image& image) {
   if (topic.topic_namespace != kSystemNamespace || replication_factor >= int64_t{DefaultFactor(image)}) return {};
-  return Status(Reason::kInvalidArgument,
-                NameOf(topic) + " needs at least the default replication factor, " + std::to_string(DefaultFactor(image)) +
-                    "; lower that first: flotilla cluster config --set default_replication_factor=" + std::to_string(replication_factor))
-      .With("field", "replication_factor");
+  return WrongField(
+      "replication_factor",
+      NameOf(topic) + " needs at least the default replication factor, " + std::to_string(DefaultFactor(image)) +
+          "; lower that first: flotilla cluster config --set default_replication_factor=" + std::to_string(replication_factor));
 }
 
 // LIMIT_EXCEEDED.
@@ -61,13 +53,11 @@ Status CheckReplicaCapacity(const Topic& topic, size_t replicas, const Image& im
     capacity += std::min<uint64_t>(free, topic.partitions.size() - node.topic.replicas);
   }
   if (wanted <= capacity) return {};
-  return Status(Reason::kLimitExceeded, std::to_string(replicas) + " replicas of each of " + std::to_string(topic.partitions.size()) +
-                                            " partitions are " + std::to_string(wanted) + " more than now, and there is capacity for " +
-                                            std::to_string(capacity) + "; a node holds at most " + std::to_string(replicas_max) +
-                                            " replicas. Add nodes, or ask for fewer")
-      .With("field", "replication_factor")
-      .With("limit", capacity)
-      .With("value", wanted);
+  return OverLimit("replication_factor",
+                   std::to_string(replicas) + " replicas of each of " + std::to_string(topic.partitions.size()) + " partitions are " +
+                       std::to_string(wanted) + " more than now, and there is capacity for " + std::to_string(capacity) +
+                       "; a node holds at most " + std::to_string(replicas_max) + " replicas. Add nodes, or ask for fewer",
+                   wanted, capacity);
 }
 
 Result<Decision> Change(const SetReplicationFactor& request, const Image& image) {
@@ -79,7 +69,7 @@ Result<Decision> Change(const SetReplicationFactor& request, const Image& image)
   // Lowering the factor needs no additional nodes.
   const Status possible = CheckReplicationFactor(request.replication_factor, image);
   if (!possible.ok() && (grows || RefusalOf(possible) != Refusal::kNotEnoughNodes)) return possible;
-  FLOTILLA_RETURN_IF_ERROR(CheckLevel(image));
+  FLOTILLA_RETURN_IF_ERROR(CheckLevel("changing the replication factor", feature::kReplicationFactorChange.level, image));
   Decision decision{.records = {}, .outcome = {.topic = topic.id, .config_version = topic.config_version}};
   if (request.replication_factor == int64_t{topic.replication_factor}) {
     decision.outcome.repeated = true;

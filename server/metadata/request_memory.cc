@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "server/errors/refusal.h"
 #include "server/metadata/limits.h"
 
 namespace flotilla::metadata {
@@ -27,16 +28,13 @@ Fingerprint& Fingerprint::Add(const std::optional<int64_t>& number) {
 Result<std::optional<Outcome>> Recall(const RequestTag& tag, uint64_t fingerprint, const Image& image) {
   if (tag.request_id.empty()) return std::optional<Outcome>();
   if (tag.request_id.size() > limits::kRequestIdBytesMax) {
-    return Status(Reason::kLimitExceeded, "request_id " + Quoted(tag.request_id) + " has " + std::to_string(tag.request_id.size()) +
-                                              " characters; the limit is " + std::to_string(limits::kRequestIdBytesMax))
-        .With("field", "request_id")
-        .With("limit", limits::kRequestIdBytesMax)
-        .With("value", tag.request_id.size());
+    return OverLimit("request_id",
+                     "request_id " + Quoted(tag.request_id) + " has " + std::to_string(tag.request_id.size()) +
+                         " characters; the limit is " + std::to_string(limits::kRequestIdBytesMax),
+                     tag.request_id.size(), limits::kRequestIdBytesMax);
   }
   if (!std::all_of(tag.request_id.begin(), tag.request_id.end(), [](char c) { return c > 0x20 && c < 0x7F; })) {
-    return Status(Reason::kInvalidArgument,
-                  "request_id " + Quoted(tag.request_id) + " is not printable ASCII without space; a UUID is a good choice")
-        .With("field", "request_id");
+    return InvalidField("request_id", Quoted(tag.request_id) + " is not printable ASCII without space; a UUID is a good choice");
   }
   const RememberedRequest* request = image.FindRequest(tag.request_id);
   if (request == nullptr) return std::optional<Outcome>();

@@ -3,6 +3,7 @@
 #include <memory>
 #include <utility>
 
+#include "server/errors/refusal.h"
 #include "server/feature_levels.h"
 #include "server/metadata/compacted_topics.h"
 #include "server/metadata/config_schema.h"
@@ -15,11 +16,9 @@ namespace {
 
 Status CheckCopyInfoBytes(const EncodedCopyInfo& info) {
   if (info.copy.size() <= limits::kCopyInfoBytesMax) return {};
-  return Status(Reason::kLimitExceeded,
-                "copy takes " + std::to_string(info.copy.size()) + " bytes; the limit is " + std::to_string(limits::kCopyInfoBytesMax))
-      .With("field", "copy")
-      .With("limit", limits::kCopyInfoBytesMax)
-      .With("value", info.copy.size());
+  return OverLimit("copy",
+                   "copy takes " + std::to_string(info.copy.size()) + " bytes; the limit is " + std::to_string(limits::kCopyInfoBytesMax),
+                   info.copy.size(), limits::kCopyInfoBytesMax);
 }
 
 Status CheckModeVersion(const Topic& topic, int64_t expected) {
@@ -59,8 +58,7 @@ Result<Decision> ChangeTopicMode(const SetTopicMode& request, const Image& image
     after.origin = request.copy->origin;
   }
   if (after.mode == TopicMode::kCopy && after.copy.empty()) {
-    return Status(Reason::kInvalidArgument, "topic " + Quoted(topic.name) + " has no origin to be a copy of; set copy")
-        .With("field", "copy");
+    return WrongField("copy", "topic " + Quoted(topic.name) + " has no origin to be a copy of; set copy");
   }
   Decision decision{.records = {}, .outcome = {.topic = topic.id, .config_version = topic.config_version}};
   decision.outcome.repeated = after.mode == before.mode && after.copy == before.copy;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "server/errors/refusal.h"
 #include "server/metadata/deleted_topics.h"
 #include "server/metadata/limits.h"
 
@@ -22,18 +23,17 @@ std::string NameOf(char c) {
   return "the character " + Quoted(std::string_view(&c, 1));
 }
 
-Status BadName(std::string message) { return Status(Reason::kInvalidArgument, std::move(message)).With("field", "topic.name"); }
+Status BadName(std::string message) { return WrongField("topic.name", std::move(message)); }
 
 }  // namespace
 
 Status CheckTopicName(std::string_view name) {
   if (name.empty()) return BadName("the topic has no name; use 1 to 249 letters, digits, '.', '_', '-'");
   if (name.size() > limits::kTopicNameBytesMax) {
-    return Status(Reason::kLimitExceeded, "topic name " + Quoted(name) + " has " + std::to_string(name.size()) +
-                                              " characters; the limit is " + std::to_string(limits::kTopicNameBytesMax))
-        .With("field", "topic.name")
-        .With("limit", limits::kTopicNameBytesMax)
-        .With("value", name.size());
+    return OverLimit("topic.name",
+                     "topic name " + Quoted(name) + " has " + std::to_string(name.size()) + " characters; the limit is " +
+                         std::to_string(limits::kTopicNameBytesMax),
+                     name.size(), limits::kTopicNameBytesMax);
   }
   if (name == "." || name == "..") return BadName("a topic cannot be called " + Quoted(name) + "; that is a directory");
   const auto wrong = std::find_if_not(name.begin(), name.end(), IsNameCharacter);
@@ -43,17 +43,15 @@ Status CheckTopicName(std::string_view name) {
 
 Status CheckNamespace(std::string_view topic_namespace) {
   if (topic_namespace.empty() || topic_namespace == kDefaultNamespace) return {};
-  return Status(Reason::kInvalidArgument, "namespace " + Quoted(topic_namespace) + " does not exist; \"" + std::string(kDefaultNamespace) +
-                                              "\" is the only one, leave it empty")
-      .With("field", "topic.topic_namespace");
+  return WrongField("topic.topic_namespace", "namespace " + Quoted(topic_namespace) + " does not exist; \"" +
+                                                 std::string(kDefaultNamespace) + "\" is the only one, leave it empty");
 }
 
 Status CheckReplicationFactor(int64_t replication_factor, const Image& image) {
   const auto& allowed = limits::kReplicationFactors;
   if (std::find(allowed.begin(), allowed.end(), replication_factor) == allowed.end()) {
-    return Status(Reason::kInvalidArgument, "replication factor " + std::to_string(replication_factor) +
-                                                " is not 1, 3 or 5; an even number adds a copy and no safety")
-        .With("field", "replication_factor");
+    return WrongField("replication_factor", "replication factor " + std::to_string(replication_factor) +
+                                                " is not 1, 3 or 5; an even number adds a copy and no safety");
   }
   const size_t takers = image.NodesForReplicas().size();
   if (static_cast<size_t>(replication_factor) <= takers) return {};
@@ -74,16 +72,12 @@ Status CheckNewReplicas(int64_t replication_factor, const Image& image) {
 }
 
 Status CheckPartitionCount(int64_t partition_count) {
-  if (partition_count < 1) {
-    return Status(Reason::kInvalidArgument, std::to_string(partition_count) + " partitions; a topic has at least 1")
-        .With("field", "partition_count");
-  }
+  if (partition_count < 1) return WrongField("partition_count", std::to_string(partition_count) + " partitions; a topic has at least 1");
   if (partition_count <= int64_t{limits::kPartitionsPerTopicMax}) return {};
-  return Status(Reason::kLimitExceeded, std::to_string(partition_count) + " partitions are more than a topic may have; the limit is " +
-                                            std::to_string(limits::kPartitionsPerTopicMax))
-      .With("field", "partition_count")
-      .With("limit", limits::kPartitionsPerTopicMax)
-      .With("value", static_cast<uint64_t>(partition_count));
+  return OverLimit("partition_count",
+                   std::to_string(partition_count) + " partitions are more than a topic may have; the limit is " +
+                       std::to_string(limits::kPartitionsPerTopicMax),
+                   static_cast<uint64_t>(partition_count), limits::kPartitionsPerTopicMax);
 }
 
 namespace {
@@ -91,9 +85,7 @@ namespace {
 enum class Whose : uint8_t { kUsers, kAnybodys };
 
 Result<const Topic*> Select(const TopicSelector& selector, const Image& image, Whose whose) {
-  if (selector.name.empty() && selector.id.nil()) {
-    return Status(Reason::kInvalidArgument, "no topic is specified; give its name, its id, or both").With("field", "topic");
-  }
+  if (selector.name.empty() && selector.id.nil()) return WrongField("topic", "no topic is specified; give its name, its id, or both");
   const bool special =
       whose == Whose::kAnybodys && (selector.topic_namespace == kSystemNamespace || selector.topic_namespace == kDeletedNamespace);
   if (!special) FLOTILLA_RETURN_IF_ERROR(CheckNamespace(selector.topic_namespace));

@@ -4,6 +4,7 @@
 #include <set>
 #include <utility>
 
+#include "server/errors/refusal.h"
 #include "server/feature_levels.h"
 #include "server/metadata/compacted_topics.h"
 #include "server/metadata/config_schema.h"
@@ -106,11 +107,8 @@ int64_t ReplicationFactorFor(const CreateTopic& request, const Image& image) {
 
 Status CheckConfigCount(size_t count) {
   if (count <= limits::kConfigChangesMax) return {};
-  return Status(Reason::kLimitExceeded,
-                std::to_string(count) + " settings in one request; the limit is " + std::to_string(limits::kConfigChangesMax))
-      .With("field", "config")
-      .With("limit", limits::kConfigChangesMax)
-      .With("value", count);
+  return OverLimit("config", std::to_string(count) + " settings in one request; the limit is " + std::to_string(limits::kConfigChangesMax),
+                   count, limits::kConfigChangesMax);
 }
 
 // Counts the Kafka configs that a topic has after a change of its `current` settings.
@@ -120,20 +118,17 @@ Status CheckKafkaConfigCount(Configs current, const std::map<std::string, std::s
   size_t count = 0;
   for (const auto& [name, value] : current) count += IsKafkaConfig(name) ? 1 : 0;
   if (count <= limits::kKafkaConfigsMax) return {};
-  return Status(Reason::kLimitExceeded, "the topic would have " + std::to_string(count) + " settings named kafka.*; the limit is " +
-                                            std::to_string(limits::kKafkaConfigsMax))
-      .With("field", "config")
-      .With("limit", limits::kKafkaConfigsMax)
-      .With("value", count);
+  return OverLimit(
+      "config",
+      "the topic would have " + std::to_string(count) + " settings named kafka.*; the limit is " + std::to_string(limits::kKafkaConfigsMax),
+      count, limits::kKafkaConfigsMax);
 }
 
 std::string_view NamespaceOf(const CreateTopic& request) { return request.system ? kSystemNamespace : kDefaultNamespace; }
 
 Status CheckNewName(const CreateTopic& request, const Image& image) {
   const TopicSelector& topic = request.topic;
-  if (!topic.id.nil()) {
-    return Status(Reason::kInvalidArgument, "a new topic cannot specify its id; the cluster assigns it").With("field", "topic.topic_id");
-  }
+  if (!topic.id.nil()) return WrongField("topic.topic_id", "a new topic cannot specify its id; the cluster assigns it");
   FLOTILLA_RETURN_IF_ERROR(CheckNamespace(topic.topic_namespace));
   FLOTILLA_RETURN_IF_ERROR(CheckTopicName(topic.name));
   const Topic* existing = image.FindTopic(NamespaceOf(request), topic.name);
@@ -231,10 +226,8 @@ Result<Decision> Grow(const AddPartitions& request, const Image& image, const Co
     return VersionMismatch("the number of partitions", *request.expected_partition_count, topic.partitions.size());
   }
   if (request.partition_count <= now) {
-    return Status(Reason::kInvalidArgument, "topic " + Quoted(topic.name) + " has " + std::to_string(now) + " partitions; " +
-                                                std::to_string(request.partition_count) +
-                                                " is not more, and partitions are never taken away")
-        .With("field", "partition_count");
+    return WrongField("partition_count", "topic " + Quoted(topic.name) + " has " + std::to_string(now) + " partitions; " +
+                                             std::to_string(request.partition_count) + " is not more, and partitions are never taken away");
   }
   FLOTILLA_RETURN_IF_ERROR(CheckMayGrow(topic));
   FLOTILLA_RETURN_IF_ERROR(CheckNewReplicas(topic.replication_factor, image));
@@ -273,16 +266,12 @@ Result<ConfigTarget> TargetOf(const ChangeConfig& request, const Image& image) {
 
 Status CheckChange(const ChangeConfig& request, const ConfigTarget& target) {
   const size_t count = request.set.size() + request.reset.size();
-  if (count == 0) {
-    return Status(Reason::kInvalidArgument, "no setting to change; name one to set or to unset").With("field", "set_values");
-  }
+  if (count == 0) return WrongField("set_values", "no setting to change; name one to set or to unset");
   FLOTILLA_RETURN_IF_ERROR(CheckConfigCount(count));
   for (const auto& [name, value] : request.set) FLOTILLA_RETURN_IF_ERROR(CheckConfig(target.scope, name, value));
   for (const std::string& name : request.reset) {
     FLOTILLA_RETURN_IF_ERROR(CheckConfigName(target.scope, name));
-    if (request.set.contains(name)) {
-      return Status(Reason::kInvalidArgument, "setting " + name + " is to be set and unset; choose one").With("field", "unset_names");
-    }
+    if (request.set.contains(name)) return WrongField("unset_names", "setting " + name + " is to be set and unset; choose one");
   }
   if (request.expected_version && static_cast<uint64_t>(*request.expected_version) != target.version) {
     return VersionMismatch("the version of the settings", *request.expected_version, target.version);

@@ -13,9 +13,7 @@ bool SetsTransactionsTo(const Settings& settings, std::string_view value) {
   return setting != settings.end() && setting->second == value;
 }
 
-Status InvalidTransactionsChange(const std::string& message) {
-  return Status(Reason::kInvalidArgument, message).With("field", std::string(kTransactionsSetting));
-}
+Status InvalidTransactionsChange(const std::string& message) { return WrongField(kTransactionsSetting, message); }
 
 }  // namespace
 

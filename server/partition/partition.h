@@ -134,9 +134,6 @@ class Partition final : private raft::Timer, private PartitionMachine::Observer,
   void StopTimer() { Unlink(); }
   // raft::kNever: the timer is stopped.
   raft::Tick next_tick() const { return due(); }
-  // The group's writes may have become durable: answers Acks::kLeader without waiting for the next call, tick
-  // or commit. Optional.
-  void OnDiskAdvanced() { produce_.Advance(); }
   // The disk is about to be full: what the topic's settings let go goes at once.
   void HurryRetention() {
     Activate();

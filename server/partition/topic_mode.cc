@@ -15,9 +15,7 @@ constexpr int64_t kCopiedAppendTimeMsMax = 253'402'300'799'999;
 // Far more than the clocks of two clusters differ.
 constexpr int64_t kCopiedAppendTimeAheadMsMax = int64_t{24} * 60 * 60 * 1000;
 
-Status InvalidCopyAppend(const std::string& field, const std::string& problem) {
-  return Status(Reason::kInvalidArgument, "copy." + field + " " + problem).With("field", "copy." + field);
-}
+Status InvalidCopyAppend(const std::string& field, const std::string& problem) { return InvalidField("copy." + field, problem); }
 
 }  // namespace
 

@@ -71,6 +71,9 @@ class WireReader {
     return 0;
   }
   int64_t Signed() { return static_cast<int64_t>(Varint()); }
+  // As generated code reads it: the lower 32 bits.
+  int32_t Int32() { return static_cast<int32_t>(Varint()); }
+  std::string Text() { return Copied(Length()); }
   bool Bool() { return Varint() != 0; }
   uint32_t Fixed32() {
     uint32_t value = 0;
@@ -106,10 +109,14 @@ class WireReader {
   // A message in the message. Depth is that of the calls: what is not known is skipped, not entered.
   template <typename T>
   void Message(T* out) {
+    Message<T>(out, [](WireReader& in, T* inner) { Read(in, inner); });  // of the namespace of this class
+  }
+  template <typename T>
+  void Message(T* out, void (*read)(WireReader&, T*)) {
     const int length = Length();
     if (!ok()) return;
     const auto limit = in_.PushLimit(length);
-    Read(*this, out);  // of the namespace of this class
+    read(*this, out);
     in_.PopLimit(limit);
   }
   // One element of a repeated number, or, packed, many.
@@ -158,7 +165,9 @@ class WireReader {
   void Fail(const std::string& problem) {
     if (!ok()) return;
     status_ = Status(Reason::kCorruptMessage, std::string(what_) + ", byte " + std::to_string(in_.CurrentPosition()) + ", field " +
-                                                  std::to_string(field_) + ": " + problem);
+                                                  std::to_string(field_) + ": " + problem)
+                  .With("field", uint64_t{field_})
+                  .With("position", static_cast<uint64_t>(in_.CurrentPosition()));
   }
   bool ok() const { return status_.ok(); }
   const Status& status() const { return status_; }

@@ -3,6 +3,7 @@
 #include <set>
 #include <utility>
 
+#include "server/errors/refusal.h"
 #include "server/feature_levels.h"
 #include "server/metadata/compacted_topics.h"
 #include "server/security/changes.h"
@@ -15,10 +16,6 @@ namespace flotilla::security {
 namespace {
 
 constexpr size_t kImportedHashBytes = 32;
-
-Status InvalidImport(const std::string& field, const std::string& problem) {
-  return Status(Reason::kInvalidArgument, field + " " + problem).With("field", field);
-}
 
 Status CheckSubjectName(const std::string& name, const std::string& field) {
   if (name == kEverybody) return {};
@@ -56,11 +53,11 @@ Result<Subject> ImportSubject(const v1::ExportedSubject& exported, const SecretS
     *subject.add_grants() = *std::move(grant);
   }
   FLOTILLA_RETURN_IF_ERROR(ApplyQuota(exported.quota(), &subject));
-  if (name.starts_with(kRolePrefix) && !subject.limits().empty()) return InvalidImport("quota", "is set for the role " + Quoted(name));
+  if (name.starts_with(kRolePrefix) && !subject.limits().empty()) return InvalidField("quota", "is set for the role " + Quoted(name));
   if (IsUser(name)) {
     FLOTILLA_RETURN_IF_ERROR(ImportUserFields(exported, secrets, &subject));
   } else if (exported.has_password() || exported.has_password_sha512() || !exported.keys().empty() || !exported.roles().empty()) {
-    return InvalidImport("subject", Quoted(name) + " is not a user, so it has no password, keys or roles");
+    return InvalidField("subject", Quoted(name) + " is not a user, so it has no password, keys or roles");
   }
   return subject;
 }
@@ -158,7 +155,7 @@ Result<AccessImport> ParseAccessImport(const v1::ImportAccessRequest& request, c
     names.insert(name);
     parsed.deleted_subjects.push_back(name);
   }
-  if (names.size() != count) return InvalidImport("subjects", "and deleted_subjects name a subject twice; name each once");
+  if (names.size() != count) return InvalidField("subjects", "and deleted_subjects name a subject twice; name each once");
   return parsed;
 }
 

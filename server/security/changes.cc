@@ -28,14 +28,10 @@ using Texts = google::protobuf::RepeatedPtrField<std::string>;
 // Changes a copy of a subject.
 using Edit = std::function<Status(const Image& image, const Context& context, Subject* subject)>;
 
-Status Invalid(std::string field, std::string message) {
-  return Status(Reason::kInvalidArgument, std::move(message)).With("field", std::move(field));
-}
-
 // Nodes that do not support the action must never find it in the metadata log.
 Status CheckImpersonationGrant(const v1::Grant& grant, const Image& image) {
   if (grant.action() != v1::ACTION_IMPERSONATE) return {};
-  if (grant.kind() != v1::RESOURCE_KIND_USER) return Invalid("kind", "only a user can be impersonated; grant it on user:NAME");
+  if (grant.kind() != v1::RESOURCE_KIND_USER) return WrongField("kind", "only a user can be impersonated; grant it on user:NAME");
   return CheckImpersonationSupported(image);
 }
 
@@ -107,12 +103,12 @@ Status SetPassword(const std::optional<PasswordKeys>& password, const ScramCrede
 Status CheckKafkaOperation(const v1::Grant& grant) {
   if (!grant.kafka()) {
     return grant.action() <= v1::ACTION_IMPERSONATE ? Status()
-                                                    : Invalid("action", v1::Action_Name(grant.action()) + " exists only in a Kafka ACL");
+                                                    : WrongField("action", v1::Action_Name(grant.action()) + " exists only in a Kafka ACL");
   }
   const v1::ResourceKind kind = grant.kind();
   const bool in_kafka = kind != v1::RESOURCE_KIND_USER && kind != v1::RESOURCE_KIND_PATH && kind != v1::RESOURCE_KIND_QUEUE;
   if (in_kafka && grant.action() != v1::ACTION_IMPERSONATE) return {};
-  return Invalid("kafka", "a Kafka ACL has one of Kafka's operations, on a topic, a group, a transactional id or the cluster");
+  return WrongField("kafka", "a Kafka ACL has one of Kafka's operations, on a topic, a group, a transactional id or the cluster");
 }
 
 auto FindGrant(const Subject& subject, const SubjectGrant& grant) {
@@ -125,17 +121,17 @@ auto FindKey(const Subject& user, const std::string& id) {
 }
 
 Status CheckGrantCount(int count) {
-  if (count == 0) return Invalid("grants", "no grant is named; name at least one");
+  if (count == 0) return WrongField("grants", "no grant is named; name at least one");
   return CheckCount(static_cast<size_t>(count), limits::kGrantsMax, "grants of one subject");
 }
 
 Status CheckMillis(const std::string& field, int64_t value, int64_t min, int64_t max) {
   if (value == 0 || (min <= value && value <= max)) return {};
-  return Invalid(field, field + " is " + std::to_string(value) + "; use " + std::to_string(min) + " to " + std::to_string(max));
+  return InvalidField(field, "is " + std::to_string(value) + "; use " + std::to_string(min) + " to " + std::to_string(max));
 }
 
 Status CheckSettings(const v1::AuthSettings& wanted) {
-  if (!v1::AuthMode_IsValid(wanted.mode())) return Invalid("mode", "mode " + std::to_string(wanted.mode()) + " is not known");
+  if (!v1::AuthMode_IsValid(wanted.mode())) return WrongField("mode", "mode " + std::to_string(wanted.mode()) + " is not known");
   FLOTILLA_RETURN_IF_ERROR(
       CheckMillis("token_lifetime_ms", wanted.token_lifetime_ms(), limits::kTokenLifetimeMsMin, limits::kTokenLifetimeMsMax));
   FLOTILLA_RETURN_IF_ERROR(CheckMillis("audit_retention_ms", wanted.audit_retention_ms(), limits::kDayMs, limits::kAuditRetentionMsMax));
@@ -157,14 +153,14 @@ Status CheckCount(size_t count, size_t limit, const std::string& what) {
 
 Status CheckBytes(const std::string& field, const std::string& bytes, size_t min, size_t max) {
   if (min <= bytes.size() && bytes.size() <= max) return {};
-  return Invalid(field, field + " has " + std::to_string(bytes.size()) + " bytes; use " + (min == max ? "" : std::to_string(min) + " to ") +
-                            std::to_string(max));
+  return InvalidField(field, "has " + std::to_string(bytes.size()) + " bytes; use " + (min == max ? "" : std::to_string(min) + " to ") +
+                                 std::to_string(max));
 }
 
 Status CheckName(std::string_view name, const std::string& field) {
   if (IsValidName(name)) return {};
-  return Invalid(field, Quoted(name) + " cannot be the name of a user or role; use 1 to " + std::to_string(limits::kNameBytesMax) +
-                            " letters, digits, '.', '_', '-' and '@'");
+  return WrongField(field, Quoted(name) + " cannot be the name of a user or role; use 1 to " + std::to_string(limits::kNameBytesMax) +
+                               " letters, digits, '.', '_', '-' and '@'");
 }
 
 metadata::Record Removal(const std::string& name) {
@@ -192,7 +188,7 @@ Status ApplyQuota(const v1::Quota& quota, Subject* subject) {
     const google::protobuf::FieldDescriptor* field = QuotaField(i);
     if (!v1::Quota::GetReflection()->HasField(quota, field)) continue;
     const int64_t value = v1::Quota::GetReflection()->GetInt64(quota, field);
-    if (value < kNotSet) return Invalid(field->name(), field->name() + " is " + std::to_string(value) + "; use a limit, 0 or -1");
+    if (value < kNotSet) return WrongField(field->name(), field->name() + " is " + std::to_string(value) + "; use a limit, 0 or -1");
     subject->set_limits(i, value);
   }
   if (std::count(subject->limits().begin(), subject->limits().end(), kNotSet) == kLimits) subject->clear_limits();
@@ -355,22 +351,24 @@ Status CheckGrantSupported(const SubjectGrant& grant, const Image& image) {
 
 Result<SubjectGrant> GrantOf(const v1::Grant& grant) {
   // A later version may narrow a grant by a new field. Without that field the grant would allow more than was meant.
-  if (!v1::Grant::GetReflection()->GetUnknownFields(grant).empty()) return Invalid("grants", "a grant has a field that is not known here");
-  if (grant.action() == v1::ACTION_UNSPECIFIED || !v1::Action_IsValid(grant.action())) return Invalid("action", "a grant needs an action");
+  if (!v1::Grant::GetReflection()->GetUnknownFields(grant).empty())
+    return WrongField("grants", "a grant has a field that is not known here");
+  if (grant.action() == v1::ACTION_UNSPECIFIED || !v1::Action_IsValid(grant.action()))
+    return WrongField("action", "a grant needs an action");
   if (grant.kind() == v1::RESOURCE_KIND_UNSPECIFIED || !v1::ResourceKind_IsValid(grant.kind())) {
-    return Invalid("kind", "a grant needs a kind of resource");
+    return WrongField("kind", "a grant needs a kind of resource");
   }
   FLOTILLA_RETURN_IF_ERROR(CheckKafkaOperation(grant));
   const std::string& name = grant.name();
   const bool cluster = grant.kind() == v1::RESOURCE_KIND_CLUSTER;
-  if (cluster && !name.empty()) return Invalid("name", "the cluster has no name in a grant; leave out " + Quoted(name));
-  if (!cluster && name.empty() && !grant.prefix()) return Invalid("name", "a grant needs a name; an empty prefix stands for all");
+  if (cluster && !name.empty()) return WrongField("name", "the cluster has no name in a grant; leave out " + Quoted(name));
+  if (!cluster && name.empty() && !grant.prefix()) return WrongField("name", "a grant needs a name; an empty prefix stands for all");
   FLOTILLA_RETURN_IF_ERROR(CheckCount(name.size(), limits::kResourceBytesMax, "bytes in the name of a resource"));
   // Denying a resource that cannot exist would silently protect nothing.
   if (!name.empty() && grant.kind() == v1::RESOURCE_KIND_TOPIC) FLOTILLA_RETURN_IF_ERROR(metadata::CheckTopicName(name));
   if (!name.empty() && grant.kind() == v1::RESOURCE_KIND_USER) FLOTILLA_RETURN_IF_ERROR(CheckName(name, "name"));
   if (!name.empty() && grant.kind() == v1::RESOURCE_KIND_PATH && name.front() != '/') {
-    return Invalid("name", "the path " + Quoted(name) + " does not begin with '/'");
+    return WrongField("name", "the path " + Quoted(name) + " does not begin with '/'");
   }
   SubjectGrant kept;
   kept.set_action(static_cast<uint32_t>(grant.action()));

@@ -2,6 +2,7 @@
 
 #include <set>
 
+#include "server/errors/refusal.h"
 #include "server/feature_levels.h"
 #include "server/metadata/compacted_topics.h"
 #include "server/security/changes.h"
@@ -10,18 +11,14 @@
 namespace flotilla::security {
 namespace {
 
-Status InvalidCredential(const std::string& field, const std::string& problem) {
-  return Status(Reason::kInvalidArgument, field + " " + problem).With("field", field);
-}
-
 // Checks the salt and the iteration count of a ScramCredential or an ExportedPassword.
 template <typename Credential>
 Result<PasswordKeys> ParametersOf(const std::string& field, const Credential& credential) {
   FLOTILLA_RETURN_IF_ERROR(CheckBytes(field + ".salt", credential.salt(), 1, limits::kImportedSaltBytesMax));
   if (credential.iterations() < limits::kImportedIterationsMin || credential.iterations() > limits::kImportedIterationsMax) {
-    return InvalidCredential(field + ".iterations", "is " + std::to_string(credential.iterations()) + "; use " +
-                                                        std::to_string(limits::kImportedIterationsMin) + " to " +
-                                                        std::to_string(limits::kImportedIterationsMax));
+    return InvalidField(field + ".iterations", "is " + std::to_string(credential.iterations()) + "; use " +
+                                                   std::to_string(limits::kImportedIterationsMin) + " to " +
+                                                   std::to_string(limits::kImportedIterationsMax));
   }
   PasswordKeys keys;
   keys.set_salt(credential.salt());
@@ -62,7 +59,7 @@ void ExportKeys(const PasswordKeys& keys, v1::ExportedPassword* exported) {
 Result<tls::Hash> HashOf(v1::ScramMechanism mechanism) {
   if (mechanism == v1::SCRAM_MECHANISM_SHA_256) return tls::Hash::kSha256;
   if (mechanism == v1::SCRAM_MECHANISM_SHA_512) return tls::Hash::kSha512;
-  return InvalidCredential("mechanism", std::to_string(mechanism) + " is not known; use SHA_256 or SHA_512");
+  return InvalidField("mechanism", std::to_string(mechanism) + " is not known; use SHA_256 or SHA_512");
 }
 
 Status ApplyScramCredentials(const ScramCredentials& credentials, const std::string& token_key, const metadata::Image& image,
@@ -72,7 +69,7 @@ Status ApplyScramCredentials(const ScramCredentials& credentials, const std::str
   for (const v1::ScramCredential& credential : credentials) {
     const Result<tls::Hash> hash = HashOf(credential.mechanism());
     if (!hash.ok()) return hash.status();
-    if (!seen.insert(*hash).second) return InvalidCredential("scram_credentials", "name a mechanism twice; name each once");
+    if (!seen.insert(*hash).second) return InvalidField("scram_credentials", "name a mechanism twice; name each once");
     const Result<PasswordKeys> keys = KeysOfCredential(*hash, credential);
     if (!keys.ok()) return keys.status();
     SetKeysFor(*hash, *keys, user->mutable_password());

@@ -87,10 +87,9 @@ Status CheckCertificateRule(std::string_view rule) {
   const bool has_part =
       std::any_of(kCertificateParts.begin(), kCertificateParts.end(), [rule](std::string_view part) { return rule.starts_with(part); });
   if (has_part && std::count(rule.begin(), rule.end(), '*') == 1 && rule.size() <= limits::kResourceBytesMax) return {};
-  return Status(Reason::kInvalidArgument, "the certificate rule " + Quoted(rule) + " is not PART:PATTERN of at most " +
-                                              std::to_string(limits::kResourceBytesMax) +
-                                              " bytes; PART is cn, subject, dns, uri or email, and PATTERN has one * for the user's name")
-      .With("field", "certificate_rules");
+  return WrongField("certificate_rules", "the certificate rule " + Quoted(rule) + " is not PART:PATTERN of at most " +
+                                             std::to_string(limits::kResourceBytesMax) +
+                                             " bytes; PART is cn, subject, dns, uri or email, and PATTERN has one * for the user's name");
 }
 
 Status CheckCallerStaysMapped(const metadata::Image& image, const CallInfo& call_info, std::string_view user,

@@ -3,7 +3,6 @@
 #include <arpa/inet.h>
 
 #include <algorithm>
-#include <charconv>
 #include <cstdint>
 #include <utility>
 
@@ -11,20 +10,17 @@
 #include "server/feature_levels.h"
 #include "server/security/limits.h"
 #include "storage/base/base64.h"
+#include "storage/base/text.h"
 #include "storage/tls/digests.h"
 
 namespace flotilla::security {
 namespace {
 
 Status InvalidMetadata(std::string_view key, const std::string& problem) {
-  return Status(Reason::kInvalidArgument, "the call metadata " + std::string(key) + " " + problem).With("field", std::string(key));
+  return WrongField(key, "the call metadata " + std::string(key) + " " + problem);
 }
 
-bool IsPortNumber(std::string_view text) {
-  uint16_t port = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), port);
-  return error == std::errc() && end == text.data() + text.size() && text.size() <= std::string_view("65535").size();
-}
+bool IsPortNumber(std::string_view text) { return ParseNumber<uint16_t>(text) && text.size() <= std::string_view("65535").size(); }
 
 // Returns "ipv4:10.0.0.7:41234" for "10.0.0.7:41234", and nullopt unless the text is an IP address with a port.
 std::optional<std::string> ToPeerAddress(const std::string& text) {

@@ -21,7 +21,7 @@ static_assert(kNonceSeedBytes % 3 == 0 && kNonceSignatureBytes % 3 == 0, "the no
 constexpr size_t kNonceSeedDigits = kNonceSeedBytes / 3 * 4;
 
 Status InvalidScram(const std::string& field, const std::string& problem) {
-  return Status(Reason::kInvalidArgument, "the SCRAM message " + field + " " + problem).With("field", field);
+  return WrongField(field, "the SCRAM message " + field + " " + problem);
 }
 
 Status ScramTooLong(const std::string& field) {

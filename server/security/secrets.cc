@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <charconv>
 
+#include "server/errors/refusal.h"
 #include "server/security/limits.h"
+#include "storage/base/text.h"
 #include "storage/tls/digests.h"
 
 namespace flotilla::security {
@@ -19,17 +21,7 @@ constexpr size_t kTimeDigits = 16;
 constexpr size_t kSaltBytes = 16;
 constexpr size_t kTokenKeyBytes = 32;
 
-std::string Hex(std::string_view bytes) {
-  std::string text;
-  for (const char c : bytes) {
-    const auto byte = static_cast<unsigned char>(c);
-    text += kDigits[byte >> 4U];
-    text += kDigits[byte & 0x0FU];
-  }
-  return text;
-}
-
-std::string Hex(uint64_t number) {
+std::string TimeDigits(uint64_t number) {
   std::string text(kTimeDigits, '0');
   for (auto digit = text.rbegin(); digit != text.rend(); ++digit, number >>= 4U) *digit = kDigits[number & 0x0FU];
   return text;
@@ -45,9 +37,8 @@ bool HasOnlySha512(const PasswordKeys& keys) { return keys.stored_key().empty() 
 
 Status CheckPassword(std::string_view password) {
   if (password.size() >= limits::kPasswordBytesMin && password.size() <= limits::kPasswordBytesMax) return {};
-  return Status(Reason::kInvalidArgument, "a password has " + std::to_string(limits::kPasswordBytesMin) + " to " +
-                                              std::to_string(limits::kPasswordBytesMax) + " bytes; choose another one")
-      .With("field", "password");
+  return WrongField("password", "a password has " + std::to_string(limits::kPasswordBytesMin) + " to " +
+                                    std::to_string(limits::kPasswordBytesMax) + " bytes; choose another one");
 }
 
 PasswordKeys NewPasswordKeys(const SecretSource& source) {
@@ -95,17 +86,17 @@ bool HasStoredKey(const PasswordKeys& keys, std::string_view stored_key) {
 
 NewKey MakeKey(std::string_view user, const SecretSource& source) {
   NewKey key;
-  key.kept.set_key_id(Hex(source(kKeyIdDigits / 2)));
-  key.text = std::string(kKeyPrefix) + key.kept.key_id() + Hex(source(kKeySecretDigits / 2)) + "_" + std::string(user);
+  key.kept.set_key_id(ToHex(source(kKeyIdDigits / 2)));
+  key.text = std::string(kKeyPrefix) + key.kept.key_id() + ToHex(source(kKeySecretDigits / 2)) + "_" + std::string(user);
   key.kept.set_hash(tls::Sha256(key.text));
   return key;
 }
 
-std::string NewSession(const SecretSource& source) { return Hex(source(kSessionDigits / 2)); }
+std::string NewSession(const SecretSource& source) { return ToHex(source(kSessionDigits / 2)); }
 
 std::string SignToken(const Token& token, const metadata::record::Subject& user) {
-  const std::string head = std::string(kTokenPrefix) + token.session + Hex(static_cast<uint64_t>(token.until_ms));
-  return head + Hex(tls::HmacSha256(user.password().token_key(), head + user.name())) + "_" + user.name();
+  const std::string head = std::string(kTokenPrefix) + token.session + TimeDigits(static_cast<uint64_t>(token.until_ms));
+  return head + ToHex(tls::HmacSha256(user.password().token_key(), head + user.name())) + "_" + user.name();
 }
 
 std::string_view UserIn(std::string_view bearer) {

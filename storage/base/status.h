@@ -149,3 +149,11 @@ class [[nodiscard]] Result {
   do {                                                                                                       \
     if (::flotilla::Status flotilla_status_ = (expression); !flotilla_status_.ok()) return flotilla_status_; \
   } while (false)
+
+// FLOTILLA_ASSIGN_OR_RETURN(const Page page, PageOf(size, token)); it is several statements.
+#define FLOTILLA_ASSIGN_OR_RETURN(target, ...) FLOTILLA_ASSIGN_IN_LINE(__LINE__, target, __VA_ARGS__)
+#define FLOTILLA_ASSIGN_IN_LINE(line, target, ...) FLOTILLA_ASSIGN_THROUGH(line, target, __VA_ARGS__)
+#define FLOTILLA_ASSIGN_THROUGH(line, target, ...)                          \
+  auto flotilla_result_##line = (__VA_ARGS__);                              \
+  if (!flotilla_result_##line.ok()) return flotilla_result_##line.status(); \
+  target = *std::move(flotilla_result_##line)  // NOLINT(bugprone-macro-parentheses): it may be a declaration

@@ -47,7 +47,6 @@ class MemoryStore final : public LogStore {
   bool CompleteSync();
   // Both. False: there was nothing to do.
   bool SyncOnce() { return BeginSync() && CompleteSync(); }
-  bool syncing() const { return syncing_; }
   bool idle() const { return !syncing_ && queue_.empty(); }
 
   // --- LogStore

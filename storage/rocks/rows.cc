@@ -129,7 +129,6 @@ std::string ChunkKey(GroupId group, uint64_t snapshot, uint32_t number) {
 
 std::string_view BatchNumberKey() { return std::string_view("\0batch", 6); }
 std::string_view PoolKey() { return std::string_view("\0pool", 5); }
-std::string_view GroupRowsBegin() { return std::string_view(&kGroupRowMark, 1); }
 
 std::string MetaKey(GroupId group, RowKind kind) {
   std::string key(1, kGroupRowMark);

@@ -54,7 +54,6 @@ inline constexpr RowKind kGroupRows[] = {RowKind::kIdentity, RowKind::kHardState
 std::string_view BatchNumberKey();  // the number of the last batch; the first row of every batch
 std::string_view PoolKey();         // how many families for logs there are
 std::string MetaKey(GroupId group, RowKind kind);
-std::string_view GroupRowsBegin();  // keys at or above are MetaKeys
 struct MetaPlace {
   GroupId group;
   RowKind kind;

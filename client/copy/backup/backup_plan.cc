@@ -1,8 +1,9 @@
 #include "client/copy/backup/backup_plan.h"
 
 #include <algorithm>
-#include <charconv>
 #include <utility>
+
+#include "storage/base/text.h"
 
 namespace flotilla::copy {
 namespace {
@@ -144,8 +145,7 @@ std::map<std::string, std::string> RetentionLimits(const backup::v1::Topic& topi
 std::map<std::string, std::string> RetentionLimitsAtRisk(const backup::v1::Topic& topic, int64_t now_ms) {
   std::map<std::string, std::string> at_risk;
   for (const auto& [setting, value] : RetentionLimits(topic)) {
-    int64_t limit = 0;
-    std::from_chars(value.data(), value.data() + value.size(), limit);
+    const int64_t limit = ParseNumber<int64_t>(value).value_or(0);
     for (const backup::v1::Partition& partition : topic.partitions()) {
       if (RetentionCouldDelete(setting, limit, partition, now_ms)) at_risk[setting] = value;
     }

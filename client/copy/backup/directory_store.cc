@@ -13,6 +13,7 @@
 #include "client/copy/backup/errors.h"
 #include "client/copy/backup/format.h"
 #include "client/copy/backup/object_store.h"
+#include "storage/base/text.h"
 #include "storage/tls/digests.h"
 
 namespace flotilla::copy {
@@ -82,7 +83,7 @@ class DirectoryStore final : public ObjectStore {
     if (Error error = CheckObjectName(name); !error.ok()) return error;
     const std::filesystem::path path = root_ / name;
     if (Error error = MakeStoreFolders(path.parent_path()); !error.ok()) return error;
-    const std::filesystem::path temporary = path.string() + "." + LowerHex(tls::SecretBytes(4)) + ".tmp";
+    const std::filesystem::path temporary = path.string() + "." + ToHex(tls::SecretBytes(4)) + ".tmp";
     Error error = WriteStoreFile(temporary, content.view());
     if (error.ok() && std::rename(temporary.c_str(), path.c_str()) != 0) error = StoreFileError("rename", temporary);
     if (error.ok()) return SyncStoreFolder(path.parent_path());

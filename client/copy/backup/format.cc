@@ -8,6 +8,7 @@
 #include "client/copy/backup/errors.h"
 #include "storage/base/coding.h"
 #include "storage/base/crc32c.h"
+#include "storage/base/text.h"
 
 namespace flotilla::copy {
 namespace {
@@ -99,17 +100,6 @@ Error BackupBlockDamaged(const std::string& name, const BlockRef& block, const s
 
 }  // namespace
 
-std::string LowerHex(std::string_view bytes) {
-  constexpr std::string_view kDigits = "0123456789abcdef";
-  std::string text;
-  for (const char c : bytes) {
-    const auto byte = static_cast<unsigned char>(c);
-    text += kDigits[byte >> 4];
-    text += kDigits[byte & 15];
-  }
-  return text;
-}
-
 std::string MakeBackupId(int64_t time_ms, uint32_t random) {
   const std::time_t seconds = time_ms / 1000;
   std::tm utc = {};
@@ -118,7 +108,7 @@ std::string MakeBackupId(int64_t time_ms, uint32_t random) {
   const size_t size = std::strftime(text, sizeof text, "%Y%m%dt%H%M%Sz-", &utc);
   std::string suffix;
   AppendBig32(random, &suffix);
-  return std::string(text, size) + LowerHex(suffix);
+  return std::string(text, size) + ToHex(suffix);
 }
 
 bool IsBackupId(std::string_view text) { return NameHasShape(text, kBackupIdShape); }

@@ -28,8 +28,6 @@ inline constexpr size_t kBackupFileBytesMax = kBackupFileBytes + kBackupBlockByt
 // About 50 bytes for each block, so this is enough for 20 TiB of records.
 inline constexpr size_t kManifestBytesMax = size_t{1} << 30;
 
-std::string LowerHex(std::string_view bytes);
-
 // "20260131t120000z-0a1b2c3d"
 std::string MakeBackupId(int64_t time_ms, uint32_t random);
 bool IsBackupId(std::string_view text);

@@ -1,12 +1,12 @@
 #include "client/copy/backup/restore_choice.h"
 
 #include <algorithm>
-#include <charconv>
 #include <map>
 
 #include "client/copy/backup/backup_plan.h"
 #include "client/copy/backup/errors.h"
 #include "client/copy/patterns.h"
+#include "storage/base/text.h"
 
 namespace flotilla::copy {
 namespace {
@@ -21,9 +21,7 @@ bool HasRecordsUpTo(const backup::v1::Topic& topic, int64_t time_ms) {
 bool WasTrimmed(const backup::v1::Topic& earlier, const backup::v1::Topic& later, int64_t later_time_ms) {
   std::map<std::string, std::string> limits = RetentionLimits(earlier);
   if (limits.contains("retention_bytes")) return false;
-  const std::string& text = limits["retention_ms"];
-  int64_t retention_ms = later_time_ms;
-  std::from_chars(text.data(), text.data() + text.size(), retention_ms);
+  const int64_t retention_ms = ParseNumber<int64_t>(limits["retention_ms"]).value_or(later_time_ms);
   for (int i = 0; i < std::min(earlier.partitions_size(), later.partitions_size()); ++i) {
     const int64_t start = later.partitions(i).start_offset();
     for (const BlockRef& block : earlier.partitions(i).blocks()) {

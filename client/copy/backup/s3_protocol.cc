@@ -10,6 +10,7 @@
 #include "client/copy/backup/errors.h"
 #include "client/copy/backup/format.h"
 #include "storage/base/base64.h"
+#include "storage/base/text.h"
 #include "storage/tls/digests.h"
 
 namespace flotilla::copy {
@@ -56,8 +57,7 @@ std::optional<char> XmlEntity(std::string_view name) {
   }
   if (!name.starts_with('#')) return std::nullopt;
   const bool hex = name.starts_with("#x");
-  unsigned code = 0;
-  std::from_chars(name.data() + (hex ? 2 : 1), name.data() + name.size(), code, hex ? 16 : 10);
+  const unsigned code = ParseNumber<unsigned>(name.substr(hex ? 2 : 1), hex ? 16 : 10).value_or(0);
   return code > 0 && code < 128 ? std::optional(static_cast<char>(code)) : std::nullopt;
 }
 
@@ -159,7 +159,7 @@ std::vector<std::string> S3SignedHeaders(const S3Options& options, const S3Messa
   const size_t query = std::min(url.find('?'), url.size());
   const std::string time = S3Timestamp(message.time_ms);
   const std::string body_digest = tls::Sha256(message.body);
-  const std::string body_hash = LowerHex(body_digest);
+  const std::string body_hash = ToHex(body_digest);
 
   // Sorted by name.
   std::vector<std::pair<std::string, std::string>> fields = {
@@ -181,13 +181,13 @@ std::vector<std::string> S3SignedHeaders(const S3Options& options, const S3Messa
 
   const std::string day = time.substr(0, 8);
   const std::string scope = day + "/" + options.region + "/s3/aws4_request";
-  const std::string text = "AWS4-HMAC-SHA256\n" + time + "\n" + scope + "\n" + LowerHex(tls::Sha256(canonical));
+  const std::string text = "AWS4-HMAC-SHA256\n" + time + "\n" + scope + "\n" + ToHex(tls::Sha256(canonical));
   std::string signature = "AWS4" + options.secret_access_key;
   for (const std::string_view part : std::array<std::string_view, 5>{day, options.region, "s3", "aws4_request", text}) {
     signature = tls::HmacSha256(signature, part);
   }
   headers.push_back("authorization: AWS4-HMAC-SHA256 Credential=" + options.access_key_id + "/" + scope + ", SignedHeaders=" + names +
-                    ", Signature=" + LowerHex(signature));
+                    ", Signature=" + ToHex(signature));
   return headers;
 }
 

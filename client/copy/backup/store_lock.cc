@@ -7,6 +7,7 @@
 
 #include "client/copy/backup/errors.h"
 #include "client/copy/backup/format.h"
+#include "storage/base/text.h"
 #include "storage/tls/digests.h"
 
 namespace flotilla::copy {
@@ -59,7 +60,7 @@ Error StoreLock::Renew() {
 // The previous file stays until the next renewal. A listing that overlaps this one may miss the new file, and then has the previous.
 Error StoreLock::WriteLockFile() {
   const int64_t now_ms = clock_.WallMillis();
-  std::string name = kLockFolder + StoreLockCommand(kind_) + "-" + LowerHex(tls::SecretBytes(8)) + ".lock";
+  std::string name = kLockFolder + StoreLockCommand(kind_) + "-" + ToHex(tls::SecretBytes(8)) + ".lock";
   // An empty file needs no block, so a full disk can be pruned.
   if (Error error = store_.Put(name, Bytes()); !error.ok()) return error;
   if (!previous_name_.empty()) std::ignore = store_.Delete(previous_name_);

@@ -1,7 +1,6 @@
 #include "client/copy/flotilla/flotilla_reader.h"
 
 #include <algorithm>
-#include <charconv>
 #include <map>
 #include <set>
 #include <string>
@@ -13,6 +12,7 @@
 #include "client/cpp/record_cursor.h"
 #include "client/cpp/wire_walk.h"
 #include "storage/base/crc32c.h"
+#include "storage/base/text.h"
 
 namespace flotilla::copy {
 namespace {
@@ -30,10 +30,7 @@ constexpr size_t kReaderSubscriptionsPerNode = 4;
 constexpr size_t kReaderDiscardedBytesMax = size_t{4} << 20;
 
 std::optional<int64_t> OffsetInError(const Error& error, std::string_view name) {
-  const std::string text = error.Metadata(name).value_or("");
-  int64_t offset = 0;
-  if (std::from_chars(text.data(), text.data() + text.size(), offset).ec != std::errc()) return std::nullopt;
-  return offset;
+  return ParseNumber<int64_t>(error.Metadata(name).value_or(""));
 }
 
 // The hole that the error of a read at `offset` stands for.

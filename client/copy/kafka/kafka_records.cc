@@ -1,12 +1,12 @@
 #include "client/copy/kafka/kafka_records.h"
 
 #include <algorithm>
-#include <charconv>
 #include <span>
 #include <utility>
 
 #include "client/cpp/record_set_writer.h"
 #include "client/gateway/kafka/topic_configs.h"
+#include "storage/base/text.h"
 
 namespace flotilla::copy {
 namespace {
@@ -48,9 +48,7 @@ Batch NextKafkaBatch(std::span<const KafkaRecord> records, AppendTimeRange range
 }
 
 gateway::kafka::ConfigEdit EditOfKafkaConfig(const KafkaConfig& config) {
-  int64_t number = 0;
-  const bool is_number = std::from_chars(config.value.data(), config.value.data() + config.value.size(), number).ec == std::errc();
-  const bool too_large = config.name == "max.message.bytes" && is_number && number > kKafkaRecordBytesMax;
+  const bool too_large = config.name == "max.message.bytes" && ParseNumber<int64_t>(config.value) > kKafkaRecordBytesMax;
   return {.name = config.name, .value = too_large ? std::to_string(kKafkaRecordBytesMax) : config.value};
 }
 

@@ -1,10 +1,10 @@
 #include "client/copy/mirror/topic_copier.h"
 
 #include <algorithm>
-#include <charconv>
 #include <utility>
 
 #include "client/copy/holes.h"
+#include "storage/base/text.h"
 
 namespace flotilla::copy {
 namespace {
@@ -18,10 +18,7 @@ constexpr int64_t kKafkaAppendAgeMsMax = 3'600'000;
 
 std::optional<int64_t> NumericSetting(const SourceTopic& topic, const std::string& name) {
   const auto setting = topic.config.find(name);
-  int64_t number = 0;
-  if (setting == topic.config.end()) return std::nullopt;
-  const std::string& text = setting->second;
-  return std::from_chars(text.data(), text.data() + text.size(), number).ec == std::errc() ? std::optional(number) : std::nullopt;
+  return setting == topic.config.end() ? std::nullopt : ParseNumber<int64_t>(setting->second);
 }
 
 int64_t AppendAgeMaxOf(const SourceTopic& topic) {

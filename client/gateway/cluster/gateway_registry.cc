@@ -3,13 +3,13 @@
 #include <glog/logging.h>
 
 #include <algorithm>
-#include <charconv>
 #include <set>
 #include <utility>
 
 #include "client/cpp/coordination.h"
 #include "flotilla/v1/coordination.pb.h"
 #include "storage/base/crc32c.h"
+#include "storage/base/text.h"
 
 namespace flotilla::gateway {
 namespace {
@@ -28,11 +28,7 @@ constexpr Duration kRegistryCallTimeout = std::chrono::seconds(2);
 std::string RegistryKey(std::string_view prefix, int32_t broker_id) { return std::string(prefix) + std::to_string(broker_id); }
 
 // 0: the text is not a positive number.
-int32_t ParseRegistryNumber(std::string_view text) {
-  int32_t id = 0;
-  const std::from_chars_result parsed = std::from_chars(text.data(), text.data() + text.size(), id);
-  return parsed.ptr == text.data() + text.size() ? std::max(id, 0) : 0;
-}
+int32_t ParseRegistryNumber(std::string_view text) { return std::max(ParseNumber<int32_t>(text).value_or(0), 0); }
 
 // SplitMix64's finalizer. All versions of the gateway should compute the same value.
 uint64_t Mix(uint64_t value) {

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "storage/base/text.h"
 #include "storage/tls/digests.h"
 
 namespace flotilla::gateway::web {
@@ -18,15 +19,7 @@ client::Error NeedsNewLink(const std::string& problem) {
 
 LinkAuthenticator::LinkAuthenticator(SecretSource source) : source_(std::move(source)), token_(NewSecret()) {}
 
-std::string LinkAuthenticator::NewSecret() const {
-  constexpr std::string_view kDigits = "0123456789abcdef";
-  std::string text;
-  for (const char byte : source_(kLinkSecretBytes)) {
-    text += kDigits[static_cast<unsigned char>(byte) / kDigits.size()];
-    text += kDigits[static_cast<unsigned char>(byte) % kDigits.size()];
-  }
-  return text;
-}
+std::string LinkAuthenticator::NewSecret() const { return ToHex(source_(kLinkSecretBytes)); }
 
 std::string LinkAuthenticator::NewCode() {
   code_ = NewSecret();

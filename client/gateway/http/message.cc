@@ -1,12 +1,12 @@
 #include "client/gateway/http/message.h"
 
 #include <algorithm>
-#include <charconv>
 #include <utility>
 
 #include "client/gateway/http/errors.h"
 #include "client/text/json_text.h"
 #include "client/text/text.h"
+#include "storage/base/text.h"
 #include "storage/base/utf8.h"
 
 namespace flotilla::gateway::web {
@@ -27,11 +27,9 @@ std::optional<std::string> PercentDecode(std::string_view text, char plus) {
       decoded += text[i] == '+' ? plus : text[i];
       continue;
     }
-    if (text.size() - i < 3) return std::nullopt;
-    unsigned char byte = 0;
-    const char* end = &text[i] + 3;
-    if (std::from_chars(&text[i + 1], end, byte, 16).ptr != end) return std::nullopt;
-    decoded += static_cast<char>(byte);
+    const std::optional<std::string> byte = text.size() - i < 3 ? std::nullopt : FromHex(text.substr(i + 1, 2));
+    if (!byte) return std::nullopt;
+    decoded += *byte;
     i += 2;
   }
   return decoded;

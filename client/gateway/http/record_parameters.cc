@@ -1,20 +1,18 @@
 #include "client/gateway/http/record_parameters.h"
 
 #include <algorithm>
-#include <charconv>
 #include <set>
 
 #include "client/gateway/http/errors.h"
 #include "client/gateway/http/record_limits.h"
 #include "client/text/text.h"
+#include "storage/base/text.h"
 
 namespace flotilla::gateway::web {
 
 std::optional<int64_t> ParseDecimal(std::string_view text, int64_t max) {
-  int64_t number = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (error != std::errc() || end != text.data() + text.size() || text.starts_with('-') || number > max) return std::nullopt;
-  return number;
+  const std::optional<int64_t> number = ParseNumber<int64_t>(text);
+  return text.starts_with('-') || number > max ? std::nullopt : number;
 }
 
 std::vector<std::string_view> SplitAtCommas(std::string_view text) {

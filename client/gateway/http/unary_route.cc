@@ -7,7 +7,6 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <memory>
 #include <utility>
 #include <vector>
@@ -16,6 +15,7 @@
 #include "client/gateway/http/charset.h"
 #include "client/gateway/http/errors.h"
 #include "client/text/text.h"
+#include "storage/base/text.h"
 
 namespace flotilla::gateway::web {
 namespace {
@@ -141,9 +141,8 @@ client::Result<CallOptions> CallOptionsOf(const Request& request, const Settings
   const std::optional<std::string_view> header = FindField(request.headers, "connect-timeout-ms");
   if (!header) return options;
   const std::string text(*header);
-  int64_t ms = 0;
-  const char* end = text.data() + text.size();
-  if (std::from_chars(text.data(), end, ms).ptr != end || ms <= 0) {
+  const int64_t ms = ParseNumber<int64_t>(text).value_or(0);
+  if (ms <= 0) {
     return BadRequest("Connect-Timeout-Ms is \"" + cli::Excerpt(text) + "\"; use a positive number of milliseconds");
   }
   const Duration total = std::min(std::chrono::milliseconds(ms), kCallTimeoutMax);

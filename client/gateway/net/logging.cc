@@ -2,22 +2,13 @@
 
 #include <utility>
 
+#include "storage/base/text.h"
+
 namespace flotilla::gateway {
 
 std::string Escaped(std::string_view text) {
   constexpr size_t kBytesMax = 256;  // holds a topic name
-  constexpr std::string_view kHexDigits = "0123456789abcdef";
-  std::string escaped = "\"";
-  for (const char character : text.substr(0, kBytesMax)) {
-    const auto byte = static_cast<unsigned char>(character);
-    if (byte >= ' ' && byte <= '~' && byte != '"' && byte != '\\') {
-      escaped += character;
-    } else {
-      escaped += "\\x";
-      escaped += kHexDigits[byte >> 4];
-      escaped += kHexDigits[byte & 15];
-    }
-  }
+  std::string escaped = '"' + EscapeBytes(text.substr(0, kBytesMax), R"("\)");
   escaped += text.size() > kBytesMax ? "\"..." : "\"";
   return escaped;
 }

@@ -1,6 +1,6 @@
 // Both calls read a partition of system/audit in chunks, so that other work can run in between.
 #include <algorithm>
-#include <charconv>
+#include <functional>
 #include <map>
 #include <optional>
 #include <tuple>
@@ -13,6 +13,7 @@
 #include "server/broker/messages/describe.h"
 #include "server/broker/messages/paging.h"
 #include "server/security/limits.h"
+#include "storage/base/text.h"
 
 namespace flotilla::broker {
 namespace {
@@ -25,15 +26,13 @@ constexpr size_t kUsagesToldMax = 1000;
 class AuditCalls final : public CallService, private ReadSink {
  public:
   explicit AuditCalls(const AccessContext& context) : member_(context.member) {
-    CallBoard& board = member_.board;
-    board.Register<v1::ListAuditEventsRequest>("/flotilla.v1.SecurityService/ListAuditEvents",
-                                               {.serve = [this](uint64_t id, const auto& r) { List(id, r); }});
-    board.Register<v1::GetTopicUsageRequest>("/flotilla.v1.SecurityService/GetTopicUsage",
-                                             {.serve = [this](uint64_t id, const auto& r) { GetUsage(id, r); }, .look = Look::kCopy});
-    board.Register<v1::TopicRef>(kGetRecentUsage, {.serve = [this](uint64_t id, const auto& r) { GetRecentUsage(id, r); }});
+    member_.board.Register(this, &AuditCalls::List);
+    member_.board.Register(this, &AuditCalls::GetUsage, {.look = Look::kCopy});
+    member_.board.RegisterCall<RecentUsageCall>(std::bind_front(&AuditCalls::GetRecentUsage, this), {.name = kGetRecentUsage});
   }
 
  private:
+  using RecentUsageCall = Call<v1::TopicRef, v1::GetTopicUsageResponse>;
   struct Sum {
     Uuid topic;
     std::map<std::tuple<std::string, std::string, std::string>, v1::TopicUsage> rows = {};
@@ -57,25 +56,26 @@ class AuditCalls final : public CallService, private ReadSink {
 
   const metadata::Topic* audit() const { return member_.image().FindTopic(metadata::kSystemNamespace, metadata::kAuditTopic); }
 
-  void Read(uint64_t id, uint32_t partition, const partition::StartPosition& start) {
-    const ReadCall call{.partition = {.topic = audit()->id, .partition = partition},
+  void Read(PendingCall call, uint32_t partition, const partition::StartPosition& start) {
+    const ReadCall read{.partition = {.topic = audit()->id, .partition = partition},
                         .start = start,
                         .max_bytes = kPieceBytes,
-                        .deadline = std::min(member_.board.DeadlineOf(id), member_.time.now() + 3 * member_.election_ticks)};
-    member_.reads.Fetch(call, Caller{}, id, *this);
+                        .deadline = std::min(call.deadline(), member_.time.now() + 3 * member_.election_ticks)};
+    member_.reads.Fetch(read, Caller{}, call.id(), *this);
   }
 
-  void OnRead(uint64_t id, ReadAnswer answer) override {
+  void OnRead(uint64_t token, ReadAnswer answer) override {
+    const PendingCall call(member_.board, token);
     const Result<Records> records = answer.status.ok() ? RecordsOf(&answer.result) : answer.status;
-    if (!records.ok() || member_.board.CallerOf(id) == nullptr) {
-      page_sizes_.erase(id);
-      reverse_pages_.erase(id);
-      sums_.erase(id);
-      return member_.board.Fail(id, records.status());
+    if (!records.ok() || call.cancelled()) {
+      page_sizes_.erase(call);
+      reverse_pages_.erase(call);
+      sums_.erase(call);
+      return call.Fail(records.status());
     }
-    if (sums_.contains(id)) AddUp(id, *records, answer.result);
-    else if (reverse_pages_.contains(id)) ContinueReversePage(id, *records, answer.result);
-    else AnswerPage(id, *records, answer.result);
+    if (sums_.contains(call)) AddUp(call, *records, answer.result);
+    else if (reverse_pages_.contains(call)) ContinueReversePage(call, *records, answer.result);
+    else AnswerPage(call, *records, answer.result);
   }
 
   // Decodes the records at and after the read's start_offset.
@@ -96,81 +96,78 @@ class AuditCalls final : public CallService, private ReadSink {
 
   // --- Events
 
-  void List(uint64_t id, const v1::ListAuditEventsRequest& request) {
+  void List(PendingCall call, const v1::ListAuditEventsRequest& request) {
     const Result<Page> page = PageOf(request.page_size(), request.page_token());
-    if (!page.ok()) return member_.board.Fail(id, page.status());
+    if (!page.ok()) return call.Fail(page.status());
     const partition::StartPosition since = partition::AtTime{std::max<int64_t>(request.since_ms(), 0)};
     std::optional<Offset> token;
     if (!page->after.empty()) {
-      uint64_t next = 0;
-      if (std::from_chars(page->after.data(), page->after.data() + page->after.size(), next).ec != std::errc()) {
-        return member_.board.Fail(id,
-                                  Status(Reason::kInvalidArgument, "the page_token belongs to another list").With("field", "page_token"));
-      }
-      token = Offset{next};
+      const std::optional<uint64_t> next = ParseNumber<uint64_t>(page->after);
+      if (!next) return call.Fail(WrongField("page_token", "the page_token belongs to another list"));
+      token = Offset{*next};
     }
-    if (audit() == nullptr) return member_.board.Answer(id, v1::ListAuditEventsResponse());
+    if (audit() == nullptr) return call.RespondWith(v1::ListAuditEventsResponse());
     if (request.newest_first()) {
-      reverse_pages_[id] = {.size = page->size, .end = token};
-      return Read(id, kAuditEvents, since);
+      reverse_pages_[call] = {.size = page->size, .end = token};
+      return Read(call, kAuditEvents, since);
     }
-    page_sizes_[id] = page->size;
-    Read(id, kAuditEvents, token ? partition::StartPosition(*token) : since);
+    page_sizes_[call] = page->size;
+    Read(call, kAuditEvents, token ? partition::StartPosition(*token) : since);
   }
 
-  void ContinueReversePage(uint64_t id, const Records& records, const partition::FetchResult& read) {
-    ReversePage& page = reverse_pages_.at(id);
+  void ContinueReversePage(PendingCall call, const Records& records, const partition::FetchResult& read) {
+    ReversePage& page = reverse_pages_.at(call);
     if (!std::exchange(page.located, true)) {
       page.end = std::min(page.end.value_or(read.high_watermark), read.high_watermark);
       if (read.start_offset + page.size < *page.end) {
         const Offset first{page.end->value() - page.size};
         page.response.set_next_page_token(TokenAfter(std::to_string(first.value())));
-        return Read(id, kAuditEvents, first);
+        return Read(call, kAuditEvents, first);
       }
     }
     for (size_t i = 0; i < records.size() && read.start_offset + i < *page.end; ++i) {
       page.response.add_events()->ParseFromString(records[i].value());
     }
-    if (read.next_offset < *page.end) return Read(id, kAuditEvents, read.next_offset);
-    v1::ListAuditEventsResponse response = std::move(reverse_pages_.extract(id).mapped().response);
+    if (read.next_offset < *page.end) return Read(call, kAuditEvents, read.next_offset);
+    v1::ListAuditEventsResponse response = std::move(reverse_pages_.extract(call).mapped().response);
     std::reverse(response.mutable_events()->pointer_begin(), response.mutable_events()->pointer_end());
-    member_.board.Answer(id, response);
+    call.RespondWith(response);
   }
 
-  void AnswerPage(uint64_t id, const Records& records, const partition::FetchResult& read) {
-    const size_t count = std::min(records.size(), page_sizes_.extract(id).mapped());
+  void AnswerPage(PendingCall call, const Records& records, const partition::FetchResult& read) {
+    const size_t count = std::min(records.size(), page_sizes_.extract(call).mapped());
     v1::ListAuditEventsResponse response;
     for (size_t i = 0; i < count; ++i) response.add_events()->ParseFromString(records[i].value());
     const Offset next = read.start_offset + count;
     if (next < read.high_watermark) response.set_next_page_token(TokenAfter(std::to_string(next.value())));
-    member_.board.Answer(id, response);
+    call.RespondWith(response);
   }
 
   // --- Usage: the hours that are in the log, and what the nodes have counted since
 
-  void GetUsage(uint64_t id, const v1::GetTopicUsageRequest& request) {
+  void GetUsage(PendingCall call, const v1::GetTopicUsageRequest& request) {
     const Result<const metadata::Topic*> topic = FindTopic(request.topic(), member_.image());
-    if (!topic.ok()) return member_.board.Fail(id, topic.status());
-    const bool entitled = member_.authorizer.CheckTopic(member_.board.PrincipalOf(id), security::Action::kDelete, (*topic)->id).ok();
-    if (audit() == nullptr || !entitled) return member_.board.Answer(id, v1::GetTopicUsageResponse());
-    sums_[id] = {.topic = (*topic)->id};
-    Read(id, kAuditUsage, partition::AtTime{std::max<int64_t>(member_.time.clock().WallMillis() - kUsageMs, 0)});
+    if (!topic.ok()) return call.Fail(topic.status());
+    const bool entitled = member_.authorizer.CheckTopic(call.principal(), security::Action::kDelete, (*topic)->id).ok();
+    if (audit() == nullptr || !entitled) return call.RespondWith(v1::GetTopicUsageResponse());
+    sums_[call] = {.topic = (*topic)->id};
+    Read(call, kAuditUsage, partition::AtTime{std::max<int64_t>(member_.time.clock().WallMillis() - kUsageMs, 0)});
   }
 
-  void AddUp(uint64_t id, const Records& records, const partition::FetchResult& read) {
-    Sum& sum = sums_.at(id);
+  void AddUp(PendingCall call, const Records& records, const partition::FetchResult& read) {
+    Sum& sum = sums_.at(call);
     v1::TopicUsage usage;
     for (const v1::Record& record : records) {
       if (record.key() == sum.topic.bytes() && usage.ParseFromString(record.value())) sum.Add(usage);
     }
-    if (read.next_offset < read.high_watermark) return Read(id, kAuditUsage, read.next_offset);
+    if (read.next_offset < read.high_watermark) return Read(call, kAuditUsage, read.next_offset);
     v1::TopicRef topic;
     topic.set_topic_id(sum.topic.ToString());
-    CallOtherNodes(member_, kGetRecentUsage, topic, [this, id](const std::vector<std::string>& recent) { AnswerUsage(id, recent); });
+    CallOtherNodes(member_, kGetRecentUsage, topic, [this, call](const std::vector<std::string>& recent) { AnswerUsage(call, recent); });
   }
 
-  void AnswerUsage(uint64_t id, const std::vector<std::string>& recent) {
-    Sum sum = std::move(sums_.extract(id).mapped());
+  void AnswerUsage(PendingCall call, const std::vector<std::string>& recent) {
+    Sum sum = std::move(sums_.extract(call).mapped());
     for (const v1::TopicUsage& usage : member_.authorizer.UsageOf(sum.topic)) sum.Add(usage);
     v1::GetTopicUsageResponse of_others;
     for (const std::string& bytes : recent) of_others.MergeFromString(bytes);
@@ -182,22 +179,21 @@ class AuditCalls final : public CallService, private ReadSink {
       if (static_cast<size_t>(response.usages_size()) < kUsagesToldMax) *response.add_usages() = *usage;
     }
     response.set_recorded_since_ms(audit()->created_at_ms);
-    member_.board.Answer(id, response);
+    call.RespondWith(response);
   }
 
-  void GetRecentUsage(uint64_t id, const v1::TopicRef& topic) {
+  void GetRecentUsage(const RecentUsageCall& call) const {
     v1::GetTopicUsageResponse response;
-    for (v1::TopicUsage& usage : member_.authorizer.UsageOf(Uuid::FromText(topic.topic_id()).value_or(Uuid()))) {
+    for (v1::TopicUsage& usage : member_.authorizer.UsageOf(Uuid::FromText(call.request().topic_id()).value_or(Uuid()))) {
       *response.add_usages() = std::move(usage);
     }
-    member_.board.Answer(id, response);
+    call.Respond(response);
   }
 
   const MemberContext member_;
-  // By call.
-  std::map<uint64_t, size_t> page_sizes_;
-  std::map<uint64_t, ReversePage> reverse_pages_;
-  std::map<uint64_t, Sum> sums_;
+  std::map<PendingCall, size_t> page_sizes_;
+  std::map<PendingCall, ReversePage> reverse_pages_;
+  std::map<PendingCall, Sum> sums_;
 };
 
 }  // namespace

@@ -10,6 +10,7 @@
 #include "flotilla/v1/security.pb.h"
 #include "server/broker/access/other_nodes.h"
 #include "server/broker/access/services.h"
+#include "server/errors/refusal.h"
 #include "server/security/changes.h"
 #include "server/security/gate.h"
 #include "server/security/hashed_passwords.h"
@@ -41,29 +42,23 @@ Status WrongPassword() { return Refuse(Refusal::kUnauthenticated, "no user has t
 
 Status CheckAuthenticateRequest(const v1::AuthenticateRequest& request) {
   if (request.ByteSizeLong() > security::limits::kAuthenticateBytesMax) {
-    return Status(Reason::kInvalidArgument,
-                  "credentials have at most " + std::to_string(security::limits::kAuthenticateBytesMax) + " bytes")
-        .With("field", "secret");
+    return WrongField("secret", "credentials have at most " + std::to_string(security::limits::kAuthenticateBytesMax) + " bytes");
   }
   const bool by_secret = !request.user().empty() && request.certificate_names().empty();
   const bool by_certificate = request.user().empty() && request.secret().empty() && !request.certificate_names().empty();
   const bool nothing_else = request.user().empty() && request.secret().empty() && request.certificate_names().empty();
   if (request.bearer_token().empty() ? by_secret || by_certificate : nothing_else) return {};
-  return Status(Reason::kInvalidArgument, "set either user with secret, or certificate_names, or bearer_token").With("field", "user");
+  return WrongField("user", "set either user with secret, or certificate_names, or bearer_token");
 }
 
 class LoginCalls final : public CallService {
  public:
   explicit LoginCalls(const AccessContext& context) : context_(context), member_(context.member) {
-    CallBoard& board = member_.board;
-    board.Register<v1::LoginRequest>("/flotilla.v1.LoginService/Login", {.serve = [this](uint64_t id, const auto& r) { Login(id, r); }});
-    board.Register<v1::AuthenticateRequest>("/flotilla.v1.LoginService/Authenticate",
-                                            {.serve = [this](uint64_t id, const auto& r) { Authenticate(id, r); }});
-    board.Register<v1::LoginScramRequest>("/flotilla.v1.LoginService/LoginScram",
-                                          {.serve = [this](uint64_t id, const auto& r) { LoginScram(id, r); }});
-    board.Register<v1::GetIdentityRequest>("/flotilla.v1.LoginService/GetIdentity",
-                                           {.serve = [this](uint64_t id, const auto&) { GetIdentity(id); }});
-    board.Register<internal::v1::SessionRenewal>(kRenewSession, {.serve = [this](uint64_t id, const auto& r) { HearRenewal(id, r); }});
+    member_.board.Register(this, &LoginCalls::Login);
+    member_.board.Register(this, &LoginCalls::Authenticate);
+    member_.board.Register(this, &LoginCalls::LoginScram);
+    member_.board.Register(this, &LoginCalls::GetIdentity);
+    member_.board.Register(this, &LoginCalls::HearRenewal, {.name = kRenewSession});
   }
 
   void Tick() override {
@@ -73,14 +68,14 @@ class LoginCalls final : public CallService {
       std::multiset<std::string>& users = failed_users_.at(failure.host);
       users.erase(users.find(failure.user));
       if (users.empty()) failed_users_.erase(failure.host);
-      member_.board.Fail(failure.id, failure.status);
+      failure.call.Fail(failure.status);
     }
   }
 
  private:
   struct Attempt {
-    uint64_t id = 0;
-    std::string_view call;
+    PendingCall call;
+    std::string_view method;
     std::string host;
     // The user of the gateway that relays the login. Empty: the client calls by itself.
     std::string gateway;
@@ -89,29 +84,28 @@ class LoginCalls final : public CallService {
     std::string renew = {};
   };
   struct Failure {
-    uint64_t id = 0;
+    PendingCall call;
     std::string host;
     std::string user;
     Status status;
     raft::Tick answer_at = 0;
   };
 
-  Attempt NewAttempt(uint64_t id, std::string_view call, const std::string& user) const {
-    const Caller& caller = *member_.board.CallerOf(id);
-    return {.id = id,
-            .call = call,
+  Attempt NewAttempt(PendingCall call, std::string_view method, const std::string& user) const {
+    const Caller& caller = *call.caller();
+    return {.call = call,
+            .method = method,
             .host = std::string(security::HostOf(caller.address)),
-            .gateway = call == kLoginCall ? "" : caller.principal,
+            .gateway = method == kLoginCall ? "" : caller.principal,
             .user = user};
   }
 
-  void Login(uint64_t id, const v1::LoginRequest& request) {
+  void Login(PendingCall call, const v1::LoginRequest& request) {
     if (request.ByteSizeLong() > kLoginBytesMax) {
-      return member_.board.Fail(
-          id,
+      return call.Fail(
           Status(Reason::kLimitExceeded, "a login has at most " + std::to_string(kLoginBytesMax) + " bytes").With("limit", kLoginBytesMax));
     }
-    Attempt login = NewAttempt(id, kLoginCall, request.user());
+    Attempt login = NewAttempt(call, kLoginCall, request.user());
     login.password = request.password();
     login.renew = request.renew();
     Enqueue(std::move(login));
@@ -126,13 +120,13 @@ class LoginCalls final : public CallService {
     return login.gateway.empty() ? Status() : member_.authorizer.Check(login.gateway, security::NeedToImpersonate(login.user));
   }
 
-  void Authenticate(uint64_t id, const v1::AuthenticateRequest& request) {
-    if (const Status supported = CheckRelayingSupported(); !supported.ok()) return member_.board.Fail(id, supported);
-    if (const Status valid = CheckAuthenticateRequest(request); !valid.ok()) return member_.board.Fail(id, valid);
-    if (!request.bearer_token().empty()) return AuthenticateBearer(id, request.bearer_token());
+  void Authenticate(PendingCall call, const v1::AuthenticateRequest& request) {
+    if (const Status supported = CheckRelayingSupported(); !supported.ok()) return call.Fail(supported);
+    if (const Status valid = CheckAuthenticateRequest(request); !valid.ok()) return call.Fail(valid);
+    if (!request.bearer_token().empty()) return AuthenticateBearer(call, request.bearer_token());
     if (request.user().empty())
-      return AuthenticateCertificate(id, {request.certificate_names().begin(), request.certificate_names().end()});
-    Attempt login = NewAttempt(id, kAuthenticateCall, request.user());
+      return AuthenticateCertificate(call, {request.certificate_names().begin(), request.certificate_names().end()});
+    Attempt login = NewAttempt(call, kAuthenticateCall, request.user());
     // An API key cannot be guessed, so it bypasses the queue and the limits. Any other secret may be a password.
     const security::Subject* user = security::FindUser(member_.image(), login.user);
     const security::HashedKey* key = user == nullptr ? nullptr : security::KeyOf(request.secret(), *user);
@@ -141,9 +135,9 @@ class LoginCalls final : public CallService {
     Enqueue(std::move(login));
   }
 
-  void AuthenticateCertificate(uint64_t id, const std::vector<std::string>& names) {
+  void AuthenticateCertificate(PendingCall call, const std::vector<std::string>& names) {
     const security::Subject* user = security::UserOfCertificate(member_.image(), names);
-    const Attempt login = NewAttempt(id, kAuthenticateCall, user == nullptr ? "" : user->name());
+    const Attempt login = NewAttempt(call, kAuthenticateCall, user == nullptr ? "" : user->name());
     if (user == nullptr) {
       const std::string problem = "the certificate " + Quoted(names.front()) + " maps to no user";
       return RefuseNow(login, Refuse(Refusal::kUnauthenticated, problem), problem);
@@ -155,8 +149,8 @@ class LoginCalls final : public CallService {
   }
 
   // Keys and tokens cannot be guessed, so a wrong one is refused at once and does not count as a failed login.
-  void AuthenticateBearer(uint64_t id, const std::string& bearer) {
-    const Attempt login = NewAttempt(id, kAuthenticateCall, std::string(security::UserIn(bearer)));
+  void AuthenticateBearer(PendingCall call, const std::string& bearer) {
+    const Attempt login = NewAttempt(call, kAuthenticateCall, std::string(security::UserIn(bearer)));
     const security::Subject* user = security::FindUser(member_.image(), login.user);
     const std::string for_user = user == nullptr ? " for an unknown user" : " for " + Quoted(login.user);
     if (const Status allowed = CheckGateway(login); !allowed.ok()) return RefuseNow(login, allowed, DenialDetail(login) + for_user);
@@ -180,31 +174,31 @@ class LoginCalls final : public CallService {
     response.set_lifetime_ms(lifetime_ms);
     response.set_user(login.user);
     response.set_credential_id(credential_id);
-    member_.board.Answer(login.id, response);
+    login.call.RespondWith(response);
   }
 
-  void LoginScram(uint64_t id, const v1::LoginScramRequest& request) {
-    if (const Status supported = CheckRelayingSupported(); !supported.ok()) return member_.board.Fail(id, supported);
+  void LoginScram(PendingCall call, const v1::LoginScramRequest& request) {
+    if (const Status supported = CheckRelayingSupported(); !supported.ok()) return call.Fail(supported);
     const Result<security::ClientFirst> first = security::ParseClientFirst(request.client_first());
-    if (!first.ok()) return member_.board.Fail(id, first.status());
+    if (!first.ok()) return call.Fail(first.status());
     const Result<tls::Hash> hash =
         request.mechanism() == v1::SCRAM_MECHANISM_UNSPECIFIED ? tls::Hash::kSha256 : security::HashOf(request.mechanism());
-    if (!hash.ok()) return member_.board.Fail(id, hash.status());
+    if (!hash.ok()) return call.Fail(hash.status());
     const security::ScramExchange exchange(*first, security::ScramKeysOf(member_.image(), first->user, DecoySecret(), *hash),
-                                           member_.board.CallerOf(id)->address, *hash);
+                                           call.caller()->address, *hash);
     if (!request.server_first().empty() || !request.client_final().empty()) {
-      return FinishScram(NewAttempt(id, kScramCall, first->user), exchange, security::ParseClientFinal(request.client_final(), *hash),
+      return FinishScram(NewAttempt(call, kScramCall, first->user), exchange, security::ParseClientFinal(request.client_final(), *hash),
                          request.server_first());
     }
     v1::LoginScramResponse response;
     response.set_server_message(exchange.ServerFirst(member_.time.clock().WallMillis(), context_.options.secrets));
-    member_.board.Answer(id, response);
+    call.RespondWith(response);
   }
 
   void FinishScram(const Attempt& login, const security::ScramExchange& exchange, const Result<security::ClientFinal>& last,
                    std::string_view server_first) {
-    if (!last.ok()) return member_.board.Fail(login.id, last.status());
-    if (const Status limited = CheckFailures(login); !limited.ok()) return member_.board.Fail(login.id, limited);
+    if (!last.ok()) return login.call.Fail(last.status());
+    if (const Status limited = CheckFailures(login); !limited.ok()) return login.call.Fail(limited);
     if (const Status allowed = CheckGateway(login); !allowed.ok()) return RefuseLater(login, allowed, DenialDetail(login));
     const Result<std::string> server_final = exchange.ServerFinal(server_first, *last, member_.time.clock().WallMillis());
     if (!server_final.ok()) return RefuseLater(login, WrongPassword(), std::string(server_final.status().message()));
@@ -213,7 +207,7 @@ class LoginCalls final : public CallService {
     response.set_user(login.user);
     // Decoy keys match no proof, so the user exists.
     response.set_credential_id(security::PasswordCredentialId(*security::FindUser(member_.image(), login.user)));
-    member_.board.Answer(login.id, response);
+    login.call.RespondWith(response);
   }
 
   // Cached, because unauthenticated clients cause this call.
@@ -227,7 +221,7 @@ class LoginCalls final : public CallService {
 
   void Enqueue(Attempt login) {
     if (waiting_.size() >= security::limits::kLoginsWaitingMax) {
-      return member_.board.Fail(login.id, TooManyLogins("wait at this node", security::limits::kLoginsWaitingMax));
+      return login.call.Fail(TooManyLogins("wait at this node", security::limits::kLoginsWaitingMax));
     }
     waiting_.push_back(std::move(login));
     TryNext();
@@ -248,8 +242,8 @@ class LoginCalls final : public CallService {
     while (!trying_ && !waiting_.empty()) {
       Attempt login = std::move(waiting_.front());
       waiting_.pop_front();
-      if (const Status limited = CheckFailures(login); !limited.ok()) member_.board.Fail(login.id, limited);
-      if (member_.board.CallerOf(login.id) == nullptr) continue;
+      if (const Status limited = CheckFailures(login); !limited.ok()) login.call.Fail(limited);
+      if (login.call.cancelled()) continue;
       // Verification takes the same time whether or not the user exists.
       const security::Subject* user = security::FindUser(member_.image(), login.user);
       const security::PasswordKeys keys =
@@ -275,7 +269,7 @@ class LoginCalls final : public CallService {
     if (user == nullptr || !security::HasStoredKey(user->password(), stored_key)) {
       return RefuseLater(login, WrongPassword(), "a wrong password");
     }
-    if (login.call == kLoginCall) return GiveToken(login, *user);
+    if (login.method == kLoginCall) return GiveToken(login, *user);
     Authenticated(login, security::PasswordCredentialId(*user));
   }
 
@@ -286,7 +280,7 @@ class LoginCalls final : public CallService {
     const security::Token token{.session = renewed ? renewed->session : security::NewSession(context_.options.secrets),
                                 .until_ms = member_.time.clock().WallMillis() + response.lifetime_ms()};
     response.set_token(security::SignToken(token, user));
-    member_.board.Answer(login.id, response);
+    login.call.RespondWith(response);
     if (!renewed) return;
     context_.gate.Renew(token);
     internal::v1::SessionRenewal renewal;
@@ -302,7 +296,7 @@ class LoginCalls final : public CallService {
   // `cause` is for the audit log.
   void RefuseLater(const Attempt& login, const Status& status, const std::string& cause) {
     failed_users_[login.host].insert(login.user);
-    failures_.push_back({.id = login.id,
+    failures_.push_back({.call = login.call,
                          .host = login.host,
                          .user = login.user,
                          .status = context_.gate.Final(status),
@@ -314,7 +308,7 @@ class LoginCalls final : public CallService {
 
   void RefuseNow(const Attempt& login, const Status& status, const std::string& detail) {
     Audit(login, status, detail);
-    member_.board.Fail(login.id, context_.gate.Final(status));
+    login.call.Fail(context_.gate.Final(status));
   }
 
   void Audit(const Attempt& login, const Status& status, const std::string& detail) {
@@ -323,25 +317,25 @@ class LoginCalls final : public CallService {
     event.set_kind(v1::AUDIT_KIND_REFUSED);
     event.set_user(std::string(security::kNobody));
     event.set_address(login.host);
-    event.set_call(std::string(login.call));
+    event.set_call(std::string(login.method));
     event.set_detail(detail);
     event.set_outcome(security::OutcomeOf(status));
     context_.gate.audit().Add(std::move(event));
   }
 
-  void HearRenewal(uint64_t id, const internal::v1::SessionRenewal& renewal) {
+  void HearRenewal(PendingCall call, const internal::v1::SessionRenewal& renewal) {
     context_.gate.Renew({.session = renewal.session(), .until_ms = renewal.until_ms()});
-    member_.board.Answer(id, internal::v1::Noted());
+    call.RespondWith(internal::v1::Noted());
   }
 
-  void GetIdentity(uint64_t id) {
+  void GetIdentity(PendingCall call, const v1::GetIdentityRequest& /*request*/) {
     v1::GetIdentityResponse response;
-    response.set_user(member_.board.CallerOf(id)->principal);
+    response.set_user(call.caller()->principal);
     response.set_mode(static_cast<v1::AuthMode>(security::ModeOf(member_.image())));
     for (const security::SubjectGrant* grant : security::VisibleGrantsOf(member_.image(), response.user())) {
       *response.add_grants() = security::DescribeGrant(*grant);
     }
-    member_.board.Answer(id, response);
+    call.RespondWith(response);
   }
 
   const AccessContext context_;

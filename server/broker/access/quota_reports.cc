@@ -15,7 +15,7 @@ constexpr std::string_view kReportQuotas = "/flotilla.internal.v1.AccessService/
 class QuotaReports final : public CallService {
  public:
   explicit QuotaReports(const AccessContext& context) : member_(context.member), quotas_(context.gate.quotas()) {
-    member_.board.Register<internal::v1::QuotaReport>(kReportQuotas, {.serve = [this](uint64_t id, const auto& r) { OnReport(id, r); }});
+    member_.board.Register(this, &QuotaReports::OnReport, {.name = kReportQuotas});
   }
 
   void Tick() override {
@@ -35,7 +35,7 @@ class QuotaReports final : public CallService {
   }
 
  private:
-  void OnReport(uint64_t id, const internal::v1::QuotaReport& report) {
+  void OnReport(PendingCall call, const internal::v1::QuotaReport& report) {
     security::Uses uses;
     for (const internal::v1::QuotaUse& told : report.uses()) {
       security::Use& use = uses[told.user()];
@@ -43,7 +43,7 @@ class QuotaReports final : public CallService {
       use.connections = told.connections();
     }
     quotas_.OnReport(NodeId{report.node_id()}, std::move(uses));
-    member_.board.Answer(id, internal::v1::Noted());
+    call.RespondWith(internal::v1::Noted());
   }
 
   const MemberContext member_;

@@ -11,6 +11,7 @@
 #include "server/broker/access/services.h"
 #include "server/broker/limits.h"
 #include "server/broker/messages/paging.h"
+#include "server/errors/refusal.h"
 #include "server/feature_levels.h"
 #include "server/metadata/compacted_topics.h"
 #include "server/security/access_transfer.h"
@@ -36,23 +37,23 @@ using Respond = std::function<std::string(const metadata::Image& image)>;
 class SecurityCalls final : public CallService {
  public:
   explicit SecurityCalls(const AccessContext& context) : context_(context), member_(context.member) {
-    AtLeader("/flotilla.v1.SecurityService/UpdateAuth", &SecurityCalls::UpdateAuth);
-    AtLeader("/flotilla.v1.SecurityService/CreateUser", &SecurityCalls::ChangeWithPassword<v1::CreateUserRequest, v1::CreateUserResponse>);
-    AtLeader("/flotilla.v1.SecurityService/UpdateUser", &SecurityCalls::ChangeWithPassword<v1::UpdateUserRequest, v1::UpdateUserResponse>);
-    AtLeader("/flotilla.v1.SecurityService/DeleteUser", &SecurityCalls::ChangeWithWarnings<v1::DeleteUserRequest, v1::DeleteUserResponse>);
-    AtLeader("/flotilla.v1.SecurityService/CreateApiKey", &SecurityCalls::CreateApiKey);
-    AtLeader("/flotilla.v1.SecurityService/DeleteApiKey", &SecurityCalls::Change<v1::DeleteApiKeyRequest>);
-    AtLeader("/flotilla.v1.SecurityService/AddGrants", &SecurityCalls::ChangeWithWarnings<v1::AddGrantsRequest, v1::AddGrantsResponse>);
-    AtLeader("/flotilla.v1.SecurityService/RemoveGrants", &SecurityCalls::Change<v1::RemoveGrantsRequest>);
-    AtLeader("/flotilla.v1.SecurityService/SetQuota", &SecurityCalls::Change<v1::SetQuotaRequest>);
-    AtLeader("/flotilla.v1.SecurityService/ImportAccess", &SecurityCalls::ImportAccess);
-    AtLeader(kResetAdmin, &SecurityCalls::ResetAdmin);
-    Here("/flotilla.v1.SecurityService/GetAuth", &SecurityCalls::GetAuth);
-    Here("/flotilla.v1.SecurityService/ListUsers", &SecurityCalls::List<v1::ListUsersRequest, v1::ListUsersResponse>);
-    Here("/flotilla.v1.SecurityService/ListGrants", &SecurityCalls::List<v1::ListGrantsRequest, v1::ListGrantsResponse>);
-    Here("/flotilla.v1.SecurityService/ListQuotas", &SecurityCalls::List<v1::ListQuotasRequest, v1::ListQuotasResponse>);
-    Here("/flotilla.v1.SecurityService/CheckAccess", &SecurityCalls::CheckAccess);
-    Here("/flotilla.v1.SecurityService/ExportAccess", &SecurityCalls::ExportAccess);
+    AtLeader(&SecurityCalls::UpdateAuth);
+    AtLeader(&SecurityCalls::ChangeWithPassword<v1::CreateUserRequest, v1::CreateUserResponse>);
+    AtLeader(&SecurityCalls::ChangeWithPassword<v1::UpdateUserRequest, v1::UpdateUserResponse>);
+    AtLeader(&SecurityCalls::ChangeWithWarnings<v1::DeleteUserRequest, v1::DeleteUserResponse>);
+    AtLeader(&SecurityCalls::CreateApiKey);
+    AtLeader(&SecurityCalls::Change<v1::DeleteApiKeyRequest>);
+    AtLeader(&SecurityCalls::ChangeWithWarnings<v1::AddGrantsRequest, v1::AddGrantsResponse>);
+    AtLeader(&SecurityCalls::Change<v1::RemoveGrantsRequest>);
+    AtLeader(&SecurityCalls::Change<v1::SetQuotaRequest>);
+    AtLeader(&SecurityCalls::ImportAccess);
+    member_.board.Register(this, &SecurityCalls::ResetAdmin, {.name = kResetAdmin, .place = Place::kMetadataLeader});
+    Here(&SecurityCalls::GetAuth);
+    Here(&SecurityCalls::ListPage<v1::ListUsersRequest, v1::ListUsersResponse>);
+    Here(&SecurityCalls::ListPage<v1::ListGrantsRequest, v1::ListGrantsResponse>);
+    Here(&SecurityCalls::ListPage<v1::ListQuotasRequest, v1::ListQuotasResponse>);
+    Here(&SecurityCalls::CheckAccess);
+    Here(&SecurityCalls::ExportAccess);
     if (!context.options.admin_reset.empty()) reset_at_ = 0;
   }
 
@@ -65,27 +66,21 @@ class SecurityCalls final : public CallService {
   }
 
  private:
-  template <typename Request>
-  void AtLeader(std::string_view method, void (SecurityCalls::*serve)(uint64_t, const Request&)) {
-    member_.board.Register<Request>(method, {.place = Place::kMetadataLeader, .serve = std::bind_front(serve, this)});
-  }
-  template <typename Request>
-  void Here(std::string_view method, void (SecurityCalls::*serve)(uint64_t, const Request&)) {
-    member_.board.Register<Request>(method, {.serve = std::bind_front(serve, this), .look = Look::kMonotonic});
-  }
+  void AtLeader(auto serve) { member_.board.Register(this, serve, {.place = Place::kMetadataLeader}); }
+  void Here(auto serve) { member_.board.Register(this, serve, {.look = Look::kMonotonic}); }
 
   // --- Changes
 
-  void Submit(uint64_t id, const metadata::ChangeAccess& change, const Respond& respond = nullptr) {
-    context_.decisions.Submit(change, [this, id, respond](const metadata::Answer& answer) {
-      if (!answer.status.ok()) return member_.board.Fail(id, answer.status);
-      Spread(id, answer, respond ? respond(member_.image()) : std::string());
+  void Submit(PendingCall call, const metadata::ChangeAccess& change, const Respond& respond = nullptr) {
+    context_.decisions.Submit(change, [this, call, respond](const metadata::Answer& answer) {
+      if (!answer.status.ok()) return call.Fail(answer.status);
+      Spread(call, answer, respond ? respond(member_.image()) : std::string());
     });
   }
 
   template <typename Response, typename Request>
-  Respond WithWarnings(uint64_t id, const Request& request) const {
-    return [request, caller = member_.board.PrincipalOf(id)](const metadata::Image& image) {
+  Respond WithWarnings(PendingCall call, const Request& request) const {
+    return [request, caller = call.principal()](const metadata::Image& image) {
       Response response;
       for (const std::string& warning : security::WarningsOf(image, request, caller)) response.add_warnings(warning);
       return response.SerializeAsString();
@@ -93,83 +88,80 @@ class SecurityCalls final : public CallService {
   }
 
   // Responds once the other nodes have applied the change. A node that does not confirm within a second is not waited for.
-  void Spread(uint64_t id, const metadata::Answer& answer, const std::string& response) {
+  void Spread(PendingCall call, const metadata::Answer& answer, const std::string& response) {
     v1::GetMetadataRequest has_it;
     has_it.set_nodes_only(true);
     has_it.set_min_version(static_cast<int64_t>(answer.version.value()));
     CallOtherNodes(member_, "/flotilla.v1.ClusterService/GetMetadata", has_it,
-                   [this, id, response](const auto&) { member_.board.AnswerBytes(id, response); });
+                   [call, response](const auto&) { call.RespondBytes(response); });
   }
 
   template <typename Request>
-  void Change(uint64_t id, const Request& request) {
-    Submit(id, security::ChangeOf(request));
+  void Change(PendingCall call, const Request& request) {
+    Submit(call, security::ChangeOf(request));
   }
 
   template <typename Request, typename Response>
-  void ChangeWithWarnings(uint64_t id, const Request& request) {
-    Submit(id, security::ChangeOf(request), WithWarnings<Response>(id, request));
+  void ChangeWithWarnings(PendingCall call, const Request& request) {
+    Submit(call, security::ChangeOf(request), WithWarnings<Response>(call, request));
   }
 
   template <typename Request, typename Response>
-  void ChangeWithPassword(uint64_t id, const Request& request) {
-    const Respond respond = WithWarnings<Response>(id, request);
+  void ChangeWithPassword(PendingCall call, const Request& request) {
+    const Respond respond = WithWarnings<Response>(call, request);
     if (!request.scram_credentials().empty()) {
       if (request.password().empty())
-        return Submit(id, security::ChangeOf(request, security::NewPasswordKeys(context_.options.secrets)), respond);
-      return member_.board.Fail(
-          id, Status(Reason::kInvalidArgument, "password and scram_credentials exclude each other").With("field", "password"));
+        return Submit(call, security::ChangeOf(request, security::NewPasswordKeys(context_.options.secrets)), respond);
+      return call.Fail(InvalidField("password", "and scram_credentials exclude each other"));
     }
-    if (request.password().empty()) return Submit(id, security::ChangeOf(request, std::nullopt), respond);
-    if (Status status = security::CheckPassword(request.password()); !status.ok()) return member_.board.Fail(id, status);
+    if (request.password().empty()) return Submit(call, security::ChangeOf(request, std::nullopt), respond);
+    if (Status status = security::CheckPassword(request.password()); !status.ok()) return call.Fail(status);
     if (deriving_ >= security::limits::kLoginsWaitingMax) {
-      return member_.board.Fail(id, Status(Reason::kOverloaded, "too many password changes are pending; retry shortly"));
+      return call.Fail(Status(Reason::kOverloaded, "too many password changes are pending; retry shortly"));
     }
     ++deriving_;
-    context_.passwords.Post([this, id, request, respond, keys = security::NewPasswordKeys(context_.options.secrets)] {
-      Derived(id, security::ChangeOf(request, security::DeriveKeys(request.password(), keys)), respond);
+    context_.passwords.Post([this, call, request, respond, keys = security::NewPasswordKeys(context_.options.secrets)] {
+      Derived(call, security::ChangeOf(request, security::DeriveKeys(request.password(), keys)), respond);
     });
   }
   // Not on the executor.
-  void Derived(uint64_t id, const metadata::ChangeAccess& change, const Respond& respond) {
-    member_.executor.Post([this, id, change, respond] {
+  void Derived(PendingCall call, const metadata::ChangeAccess& change, const Respond& respond) {
+    member_.executor.Post([this, call, change, respond] {
       --deriving_;
-      Submit(id, change, respond);
+      Submit(call, change, respond);
     });
   }
 
-  void UpdateAuth(uint64_t id, const v1::UpdateAuthRequest& request) {
-    Submit(id, security::ChangeOf(request, member_.board.PrincipalOf(id)));
-  }
+  void UpdateAuth(PendingCall call, const v1::UpdateAuthRequest& request) { Submit(call, security::ChangeOf(request, call.principal())); }
 
-  void CreateApiKey(uint64_t id, const v1::CreateApiKeyRequest& request) {
+  void CreateApiKey(PendingCall call, const v1::CreateApiKeyRequest& request) {
     const security::NewKey key = security::MakeKey(request.user(), context_.options.secrets);
     v1::CreateApiKeyResponse response;
     response.set_key_id(key.kept.key_id());
     response.set_key(key.text);
-    Submit(id, security::ChangeOf(request, key.kept), [response](const metadata::Image&) { return response.SerializeAsString(); });
+    Submit(call, security::ChangeOf(request, key.kept), [response](const metadata::Image&) { return response.SerializeAsString(); });
   }
 
-  void ImportAccess(uint64_t id, const v1::ImportAccessRequest& request) {
+  void ImportAccess(PendingCall call, const v1::ImportAccessRequest& request) {
     const Result<security::AccessImport> parsed = security::ParseAccessImport(request, context_.options.secrets);
-    if (!parsed.ok()) return member_.board.Fail(id, parsed.status());
+    if (!parsed.ok()) return call.Fail(parsed.status());
     // The response describes the image that the change was decided on.
     const auto response = std::make_shared<v1::ImportAccessResponse>();
-    const auto decide = [wanted = *parsed, caller = member_.board.PrincipalOf(id), response](
+    const auto decide = [wanted = *parsed, caller = call.principal(), response](
                             const metadata::Image& image, const metadata::Context&) -> Result<std::vector<metadata::Record>> {
       Result<security::ImportPlan> plan = security::PlanAccessImport(wanted, caller, image);
       if (!plan.ok()) return plan.status();
       *response = std::move(plan->response);
       return std::move(plan->records);
     };
-    Submit(id, {.decide = decide}, [response](const metadata::Image&) { return response->SerializeAsString(); });
+    Submit(call, {.decide = decide}, [response](const metadata::Image&) { return response->SerializeAsString(); });
   }
 
-  void ResetAdmin(uint64_t id, const internal::v1::AdminReset& reset) {
+  void ResetAdmin(PendingCall call, const internal::v1::AdminReset& reset) {
     security::HashedKey key;
     key.set_key_id(reset.key_id());
     key.set_hash(reset.hash());
-    Submit(id, security::AdminReset(key));
+    Submit(call, security::AdminReset(key));
   }
 
   void OnAdminReset(const Status& status) {
@@ -190,7 +182,7 @@ class SecurityCalls final : public CallService {
 
   // --- Reads
 
-  void GetAuth(uint64_t id, const v1::GetAuthRequest& /*request*/) {
+  void GetAuth(PendingCall call, const v1::GetAuthRequest& /*request*/) {
     const metadata::record::AccessSettings& kept = security::SettingsOf(member_.image());
     v1::GetAuthResponse response;
     v1::AuthSettings& settings = *response.mutable_settings();
@@ -199,22 +191,18 @@ class SecurityCalls final : public CallService {
     settings.set_audit_retention_ms(kept.audit_retention_ms());
     *settings.mutable_certificate_rules() = kept.certificate_rules();
     for (const std::string& name : security::Administrators(member_.image())) response.add_administrators(name);
-    member_.board.Answer(id, response);
+    call.RespondWith(response);
   }
 
-  void CheckAccess(uint64_t id, const v1::CheckAccessRequest& request) {
-    if (!request.batch().empty()) {
-      const Result<v1::CheckAccessResponse> response = CheckBatch(request, member_.board.PrincipalOf(id));
-      return response.ok() ? member_.board.Answer(id, *response) : member_.board.Fail(id, response.status());
-    }
-    const Result<security::SubjectGrant> wanted = security::GrantOf(request.wanted());
-    if (!wanted.ok()) return member_.board.Fail(id, wanted.status());
-    if (security::FindUser(member_.image(), request.user()) == nullptr) return member_.board.Fail(id, security::NoSuchUser(request.user()));
-    const security::Need need = security::NeedOf(*wanted);
+  Reply<v1::CheckAccessResponse> CheckAccess(PendingCall call, const v1::CheckAccessRequest& request) {
+    if (!request.batch().empty()) return CheckBatch(request, call.principal());
+    FLOTILLA_ASSIGN_OR_RETURN(const security::SubjectGrant wanted, security::GrantOf(request.wanted()));
+    if (security::FindUser(member_.image(), request.user()) == nullptr) return security::NoSuchUser(request.user());
+    const security::Need need = security::NeedOf(wanted);
     v1::CheckAccessResponse response;
     response.set_allowed(security::Judge(member_.image(), request.user(), need).allowed);
-    response.set_explanation(security::Explain(member_.image(), request.user(), need, member_.board.PrincipalOf(id)));
-    member_.board.Answer(id, response);
+    response.set_explanation(security::Explain(member_.image(), request.user(), need, call.principal()));
+    return response;
   }
 
   Result<v1::CheckAccessResponse> CheckBatch(const v1::CheckAccessRequest& request, const std::string& caller) const {
@@ -234,25 +222,24 @@ class SecurityCalls final : public CallService {
   }
 
   // A stale export would restore a revoked key in the other cluster.
-  void ExportAccess(uint64_t id, const v1::ExportAccessRequest& request) {
-    member_.board.SyncMetadata(
-        [this, id, request](const Status& synced) { synced.ok() ? Export(id, request) : member_.board.Fail(id, synced); });
+  void ExportAccess(PendingCall call, const v1::ExportAccessRequest& request) {
+    member_.board.SyncMetadata([this, call, request](const Status& synced) { synced.ok() ? Export(call, request) : call.Fail(synced); });
   }
 
-  void Export(uint64_t id, const v1::ExportAccessRequest& request) {
-    const Caller* caller = member_.board.CallerOf(id);
+  void Export(PendingCall call, const v1::ExportAccessRequest& request) {
+    const Caller* caller = call.caller();
     if (caller == nullptr) return;
     const metadata::Image& image = member_.image();
     if (const Status level = metadata::CheckLevel("ExportAccess", feature::kAccessExport.level, image); !level.ok()) {
-      return member_.board.Fail(id, level);
+      return call.Fail(level);
     }
     if (std::exchange(fingerprint_version_, image.version) != image.version) fingerprint_ = security::AccessFingerprint(image);
     Result<v1::ExportAccessResponse> response = v1::ExportAccessResponse();
-    if (request.known_fingerprint() != fingerprint_) response = ListPage<v1::ExportAccessRequest, v1::ExportAccessResponse>(id, request);
-    if (!response.ok()) return member_.board.Fail(id, response.status());
+    if (request.known_fingerprint() != fingerprint_) response = *ListPage<v1::ExportAccessRequest, v1::ExportAccessResponse>(call, request);
+    if (!response.ok()) return call.Fail(response.status());
     response->set_fingerprint(fingerprint_);
     if (!response->subjects().empty()) AuditExport(*caller, *response);
-    member_.board.Answer(id, *response);
+    call.RespondWith(*response);
   }
 
   void AuditExport(const Caller& caller, const v1::ExportAccessResponse& response) {
@@ -268,22 +255,15 @@ class SecurityCalls final : public CallService {
   }
 
   template <typename Request, typename Response>
-  void List(uint64_t id, const Request& request) {
-    const Result<Response> response = ListPage<Request, Response>(id, request);
-    response.ok() ? member_.board.Answer(id, *response) : member_.board.Fail(id, response.status());
-  }
-
-  template <typename Request, typename Response>
-  Result<Response> ListPage(uint64_t id, const Request& request) const {
-    const Result<Page> page = PageOf(request.page_size(), request.page_token());
-    if (!page.ok()) return page.status();
+  Reply<Response> ListPage(PendingCall call, const Request& request) {
+    FLOTILLA_ASSIGN_OR_RETURN(const Page page, PageOf(request.page_size(), request.page_token()));
     Response response;
     size_t rows = 0;
     size_t bytes = 0;
-    member_.image().subjects.ForEachFrom(page->after, [&](const std::string& name, const metadata::Shared<Subject>& subject) {
-      if (name == page->after || !AddRow(id, request, *subject, &response)) return true;
+    member_.image().subjects.ForEachFrom(page.after, [&](const std::string& name, const metadata::Shared<Subject>& subject) {
+      if (name == page.after || !AddRow(call, request, *subject, &response)) return true;
       bytes += subject->ByteSizeLong();
-      if (++rows < page->size && bytes < kPageBytes) return true;
+      if (++rows < page.size && bytes < kPageBytes) return true;
       response.set_next_page_token(TokenAfter(name));
       return false;
     });
@@ -291,9 +271,9 @@ class SecurityCalls final : public CallService {
   }
 
   // The AddRow overloads return false if the subject does not belong in the list.
-  bool AddRow(uint64_t id, const v1::ListUsersRequest& /*request*/, const Subject& subject, v1::ListUsersResponse* response) const {
+  bool AddRow(PendingCall call, const v1::ListUsersRequest& /*request*/, const Subject& subject, v1::ListUsersResponse* response) const {
     if (!security::IsUser(subject.name())) return false;
-    if (!security::Sees(member_.image(), member_.board.PrincipalOf(id), security::Kind::kUser, subject.name())) return false;
+    if (!security::Sees(member_.image(), call.principal(), security::Kind::kUser, subject.name())) return false;
     v1::User& user = *response->add_users();
     user.set_name(subject.name());
     for (const std::string& role : subject.roles()) user.add_roles(role.substr(security::kRolePrefix.size()));
@@ -308,7 +288,7 @@ class SecurityCalls final : public CallService {
     return true;
   }
 
-  bool AddRow(uint64_t /*id*/, const v1::ListGrantsRequest& request, const Subject& subject, v1::ListGrantsResponse* response) const {
+  bool AddRow(PendingCall /*call*/, const v1::ListGrantsRequest& request, const Subject& subject, v1::ListGrantsResponse* response) const {
     const Subject* user = security::FindUser(member_.image(), request.subject());
     const bool inherited = user != nullptr && security::Inherits(*user, subject.name());
     if (subject.grants().empty() || !(request.subject().empty() || request.subject() == subject.name() || inherited)) return false;
@@ -321,7 +301,8 @@ class SecurityCalls final : public CallService {
     return true;
   }
 
-  static bool AddRow(uint64_t /*id*/, const v1::ListQuotasRequest& /*request*/, const Subject& subject, v1::ListQuotasResponse* response) {
+  static bool AddRow(PendingCall /*call*/, const v1::ListQuotasRequest& /*request*/, const Subject& subject,
+                     v1::ListQuotasResponse* response) {
     if (subject.limits().empty()) return false;
     v1::UserQuota& row = *response->add_quotas();
     row.set_user(subject.name());
@@ -329,7 +310,7 @@ class SecurityCalls final : public CallService {
     return true;
   }
 
-  static bool AddRow(uint64_t /*id*/, const v1::ExportAccessRequest& /*request*/, const Subject& subject,
+  static bool AddRow(PendingCall /*call*/, const v1::ExportAccessRequest& /*request*/, const Subject& subject,
                      v1::ExportAccessResponse* response) {
     *response->add_subjects() = security::ExportSubject(subject);
     return true;

@@ -9,6 +9,7 @@
 #include "server/broker/limits.h"
 #include "server/broker/messages/describe.h"
 #include "server/broker/messages/paging.h"
+#include "server/errors/refusal.h"
 #include "server/metadata/config_schema.h"
 #include "server/metadata/move_plan.h"
 #include "server/metadata/transactional_topics.h"
@@ -46,46 +47,42 @@ struct ClusterCalls::HealthInputs {
 ClusterCalls::ClusterCalls(const MemberContext& member, Decisions& decisions, GroupDescriptions& descriptions,
                            std::function<std::vector<std::string>()> warnings)
     : member_(member), decisions_(decisions), descriptions_(descriptions), warnings_(std::move(warnings)) {
-  CallBoard& board = member_.board;
-  board.Register<v1::GetHealthRequest>(kGetHealth, {.serve = [this](uint64_t id, const auto&) { GetHealth(id); }});
-  board.Register<v1::GetMetadataRequest>("/flotilla.v1.ClusterService/GetMetadata",
-                                         {.serve = [this](uint64_t id, const auto& r) { GetMetadata(id, r); }, .look = Look::kCopy});
-  board.Register<v1::RaiseFeatureLevelRequest>(
-      "/flotilla.v1.ClusterService/RaiseFeatureLevel",
-      {.place = Place::kMetadataLeader, .serve = [this](uint64_t id, const auto& r) { RaiseFeatureLevel(id, r); }});
+  member_.board.Register(this, &ClusterCalls::GetHealth);
+  member_.board.Register(this, &ClusterCalls::GetMetadata, {.look = Look::kCopy});
+  member_.board.Register(this, &ClusterCalls::RaiseFeatureLevel, {.place = Place::kMetadataLeader});
 }
 
 // --- Health
 
-void ClusterCalls::GetHealth(uint64_t id) {
+void ClusterCalls::GetHealth(PendingCall call, const v1::GetHealthRequest& /*request*/) {
   const Leader controller = member_.leaders.Of(metadata::kMetadataGroup);
   const metadata::Node* node = member_.image().FindNode(controller.node);
-  const Caller* caller = member_.board.CallerOf(id);
+  const Caller* caller = call.caller();
   // Passed on already, or nobody to pass it on to.
-  if (controller.node == member_.self || node == nullptr || caller == nullptr || member_.board.Forwarded(id)) {
-    return HealthHere(id, controller.node == member_.self);
+  if (controller.node == member_.self || node == nullptr || caller == nullptr || call.forwarded()) {
+    return HealthHere(call, controller.node == member_.self);
   }
   member_.board.CallNode(
       *node, {.method = kGetHealth, .principal = caller->principal, .timeout = limits::kDescribeTimeout, .grace = limits::kDescribeTimeout},
-      [this, id](const NodeResponse& response) {
+      [this, call](const NodeResponse& response) {
         const Result<v1::GetHealthResponse> health = Decoded<v1::GetHealthResponse>(response.bytes);
-        health.ok() ? member_.board.Answer(id, *health) : HealthHere(id, false);
+        health.ok() ? call.RespondWith(*health) : HealthHere(call, false);
       });
 }
 
-void ClusterCalls::HealthHere(uint64_t id, bool controller_answers) {
+void ClusterCalls::HealthHere(PendingCall call, bool controller_answers) {
   const auto inputs = std::make_shared<HealthInputs>();
   inputs->controller_answers = controller_answers;
-  ListOldTransactions(id, inputs);
+  ListOldTransactions(call, inputs);
   std::vector<GroupId> groups;
   member_.image().groups.ForEach([&groups](GroupId group, const metadata::PartitionKey&) { groups.push_back(group); });
-  descriptions_.Ask(groups, [this, id, inputs](const GroupDescriptions::Found& found) {
+  descriptions_.Ask(groups, [this, call, inputs](const GroupDescriptions::Found& found) {
     inputs->groups = found;
-    AnswerHealthIfComplete(id, *inputs);
+    AnswerHealthIfComplete(call, *inputs);
   });
 }
 
-void ClusterCalls::ListOldTransactions(uint64_t id, const std::shared_ptr<HealthInputs>& inputs) {
+void ClusterCalls::ListOldTransactions(PendingCall call, const std::shared_ptr<HealthInputs>& inputs) {
   if (!HasTransactionalTopic(member_.image())) {
     inputs->old_transactions.emplace();
     return;
@@ -96,16 +93,16 @@ void ClusterCalls::ListOldTransactions(uint64_t id, const std::shared_ptr<Health
   // A forwarded GetHealth has kDescribeTimeout in all.
   const Caller self{.principal = "", .address = "", .deadline = member_.time.clock().Now() + limits::kDescribeTimeout / 2};
   member_.board.Begin(0, "/flotilla.v1.TransactionService/ListTransactions", request.SerializeAsString(), self,
-                      [this, id, inputs](const Result<std::string>& bytes) {
+                      [this, call, inputs](const Result<std::string>& bytes) {
                         // A coordinator without a leader is reported as a leaderless partition.
                         const Result<v1::ListTransactionsResponse> listed = Decoded<v1::ListTransactionsResponse>(bytes);
                         std::vector<v1::TransactionDescription>& old = inputs->old_transactions.emplace();
                         if (listed.ok()) old.assign(listed->transactions().begin(), listed->transactions().end());
-                        AnswerHealthIfComplete(id, *inputs);
+                        AnswerHealthIfComplete(call, *inputs);
                       });
 }
 
-void ClusterCalls::AnswerHealthIfComplete(uint64_t id, const HealthInputs& inputs) {
+void ClusterCalls::AnswerHealthIfComplete(PendingCall call, const HealthInputs& inputs) {
   if (!inputs.groups || !inputs.old_transactions) return;
   HealthView view{.image = member_.image(),
                   .leaders = member_.leaders,
@@ -121,110 +118,91 @@ void ClusterCalls::AnswerHealthIfComplete(uint64_t id, const HealthInputs& input
     view.reports = {{member_.self, view.reports[member_.self]}};
     view.reports[member_.self].warnings = warnings_();
   }
-  member_.board.Answer(id, JudgeHealth(view));
+  call.RespondWith(JudgeHealth(view));
 }
 
 // --- Metadata
 
-void ClusterCalls::GetMetadata(uint64_t id, const v1::GetMetadataRequest& request) {
-  if (request.min_version() < 0) {
-    return member_.board.Fail(id, Status(Reason::kInvalidArgument, "min_version " + std::to_string(request.min_version()) + " is negative")
-                                      .With("field", "min_version"));
-  }
+Reply<v1::GetMetadataResponse> ClusterCalls::GetMetadata(PendingCall call, const v1::GetMetadataRequest& request) {
+  if (request.min_version() < 0) return InvalidField("min_version", std::to_string(request.min_version()) + " is negative");
   if (member_.image().version < LogIndex{static_cast<uint64_t>(request.min_version())}) {
-    waiting_.emplace(id, request);
-    return;
+    waiting_.emplace(call, request);
+    return kDeferred;
   }
-  AnswerMetadata(id, request);
+  return MetadataFor(call, request);
 }
 
-void ClusterCalls::AnswerMetadata(uint64_t id, const v1::GetMetadataRequest& request) {
+Result<v1::GetMetadataResponse> ClusterCalls::MetadataFor(PendingCall call, const v1::GetMetadataRequest& request) {
   const metadata::Image& image = member_.image();
-  const Result<Page> page = PageOf(request.page_size(), request.page_token());
-  if (!page.ok() || static_cast<size_t>(request.topics_size()) > limits::kRequestItemsMax) {
-    return member_.board.Fail(id, !page.ok()
-                                      ? page.status()
-                                      : Status(Reason::kLimitExceeded, std::to_string(request.topics_size()) + " topics; the limit is " +
-                                                                           std::to_string(limits::kRequestItemsMax))
-                                            .With("field", "topics"));
+  FLOTILLA_ASSIGN_OR_RETURN(const Page page, PageOf(request.page_size(), request.page_token()));
+  if (const auto count = static_cast<size_t>(request.topics_size()); count > limits::kRequestItemsMax) {
+    return OverLimit("topics", std::to_string(count) + " topics; the limit is " + std::to_string(limits::kRequestItemsMax), count,
+                     limits::kRequestItemsMax);
   }
   v1::GetMetadataResponse response;
   response.set_cluster_id(image.cluster ? image.cluster->id.ToString() : "");
   response.set_version(static_cast<int64_t>(image.version.value()));
   response.set_controller_node_id(static_cast<int32_t>(member_.leaders.Of(metadata::kMetadataGroup).node.value()));
-  if (page->after.empty()) {
+  if (page.after.empty()) {
     image.nodes.ForEach([&](NodeId, const metadata::Shared<metadata::Node>& node) { *response.add_nodes() = DescribeNode(*node); });
   }
   std::vector<const metadata::Topic*> topics;
   for (const v1::TopicRef& ref : request.topics()) {
-    const Result<const metadata::Topic*> topic = FindTopic(ref, image);
-    if (!topic.ok()) return member_.board.Fail(id, topic.status());
-    topics.push_back(*topic);
+    FLOTILLA_ASSIGN_OR_RETURN(topics.emplace_back(), FindTopic(ref, image));
   }
   if (request.topics().empty() && !request.nodes_only()) {
-    image.topic_names.ForEachFrom({std::string(metadata::kDefaultNamespace), page->after},
+    image.topic_names.ForEachFrom({std::string(metadata::kDefaultNamespace), page.after},
                                   [&](const metadata::TopicName& name, const Uuid& topic) {
                                     if (name.topic_namespace != metadata::kDefaultNamespace) return false;
-                                    const bool seen = security::Sees(image, member_.board.PrincipalOf(id), *image.FindTopic(topic));
-                                    if (seen && name.name > page->after) topics.push_back(image.FindTopic(topic));
-                                    return topics.size() <= page->size;
+                                    const bool seen = security::Sees(image, call.principal(), *image.FindTopic(topic));
+                                    if (seen && name.name > page.after) topics.push_back(image.FindTopic(topic));
+                                    return topics.size() <= page.size;
                                   });
   }
   std::sort(topics.begin(), topics.end(), [](const auto* a, const auto* b) { return a->name < b->name; });
-  std::erase_if(topics, [&](const auto* topic) { return topic->name <= page->after; });
-  if (topics.size() > page->size) {
-    topics.resize(page->size);
+  std::erase_if(topics, [&](const auto* topic) { return topic->name <= page.after; });
+  if (topics.size() > page.size) {
+    topics.resize(page.size);
     response.set_next_page_token(TokenAfter(topics.back()->name));
   }
   for (const metadata::Topic* topic : topics) *response.add_topics() = DescribeTopicMetadata(*topic, member_.leaders);
-  member_.board.Answer(id, response);
+  return response;
 }
 
 // --- The feature level
 
-void ClusterCalls::RaiseFeatureLevel(uint64_t id, const v1::RaiseFeatureLevelRequest& request) {
+Reply<v1::RaiseFeatureLevelResponse> ClusterCalls::RaiseFeatureLevel(PendingCall call, const v1::RaiseFeatureLevelRequest& request) {
   if (request.feature_level() < 0) {
-    return member_.board.Fail(
-        id, Status(Reason::kInvalidArgument, "feature_level " + std::to_string(request.feature_level()) + " is negative; levels begin at 1")
-                .With("field", "feature_level")
-                .With("value", std::to_string(request.feature_level())));
+    return Status(Reason::kInvalidArgument, "feature_level " + std::to_string(request.feature_level()) + " is negative; levels begin at 1")
+        .With("field", "feature_level")
+        .With("value", std::to_string(request.feature_level()));
   }
   const metadata::RaiseFeatureLevel wanted{.level = static_cast<uint32_t>(request.feature_level()),
                                            .validate_only = request.validate_only()};
-  decisions_.Submit(wanted, [this, id](const metadata::Answer& answer) {
-    if (!answer.status.ok()) return member_.board.Fail(id, answer.status);
+  return decisions_.Serve(call, wanted, [](const metadata::Answer& answer) {
     v1::RaiseFeatureLevelResponse response;
     response.set_feature_level(static_cast<int32_t>(answer.outcome.feature_level));
     response.set_previous_feature_level(static_cast<int32_t>(answer.outcome.feature_level_before));
-    response.set_metadata_version(static_cast<int64_t>(answer.version.value()));
-    member_.board.Answer(id, response, answer.version);
+    return response;
   });
 }
 
 void ClusterCalls::OnMetadata() {
-  for (auto at = waiting_.begin(); at != waiting_.end();) {
-    if (member_.image().version < LogIndex{static_cast<uint64_t>(at->second.min_version())}) {
-      ++at;
-      continue;
-    }
-    const auto [id, request] = *at;
-    at = waiting_.erase(at);
-    AnswerMetadata(id, request);
-  }
+  std::erase_if(waiting_, [this](const auto& waiting) {
+    if (member_.image().version < LogIndex{static_cast<uint64_t>(waiting.second.min_version())}) return false;
+    waiting.first.RespondBytes(Encoded(MetadataFor(waiting.first, waiting.second)));
+    return true;
+  });
 }
 
 void ClusterCalls::Tick() {
-  for (auto at = waiting_.begin(); at != waiting_.end();) {
+  std::erase_if(waiting_, [this](const auto& waiting) {
     // Its answer leaves a little before the board gives it up.
-    if (member_.board.DeadlineOf(at->first) > member_.time.now() + 1) {
-      ++at;
-      continue;
-    }
-    const uint64_t id = at->first;
-    at = waiting_.erase(at);
-    member_.board.Fail(id, Status(Reason::kNoLeader,
-                                  "this node has not applied the metadata version that was asked for in time; retry, or use another node"));
-  }
+    if (waiting.first.deadline() > member_.time.now() + 1) return false;
+    waiting.first.Fail(
+        Status(Reason::kNoLeader, "this node has not applied the metadata version that was asked for in time; retry, or use another node"));
+    return true;
+  });
 }
 
 }  // namespace flotilla::broker

@@ -25,19 +25,19 @@ class ClusterCalls final : public CallService {
  private:
   struct HealthInputs;
 
-  void GetHealth(uint64_t id);
-  void GetMetadata(uint64_t id, const v1::GetMetadataRequest& request);
-  void AnswerMetadata(uint64_t id, const v1::GetMetadataRequest& request);
-  void HealthHere(uint64_t id, bool controller_answers);
-  void ListOldTransactions(uint64_t id, const std::shared_ptr<HealthInputs>& inputs);
-  void AnswerHealthIfComplete(uint64_t id, const HealthInputs& inputs);
-  void RaiseFeatureLevel(uint64_t id, const v1::RaiseFeatureLevelRequest& request);
+  void GetHealth(PendingCall call, const v1::GetHealthRequest& request);
+  Reply<v1::GetMetadataResponse> GetMetadata(PendingCall call, const v1::GetMetadataRequest& request);
+  Result<v1::GetMetadataResponse> MetadataFor(PendingCall call, const v1::GetMetadataRequest& request);
+  void HealthHere(PendingCall call, bool controller_answers);
+  void ListOldTransactions(PendingCall call, const std::shared_ptr<HealthInputs>& inputs);
+  void AnswerHealthIfComplete(PendingCall call, const HealthInputs& inputs);
+  Reply<v1::RaiseFeatureLevelResponse> RaiseFeatureLevel(PendingCall call, const v1::RaiseFeatureLevelRequest& request);
 
   const MemberContext member_;
   Decisions& decisions_;
   GroupDescriptions& descriptions_;
   const std::function<std::vector<std::string>()> warnings_;
-  std::map<uint64_t, v1::GetMetadataRequest> waiting_;  // for a version
+  std::map<PendingCall, v1::GetMetadataRequest> waiting_;  // for a version
 };
 
 }  // namespace flotilla::broker

@@ -1,12 +1,12 @@
 #include "server/broker/calls/consume_calls.h"
 
-#include <charconv>
 #include <utility>
 
 #include "server/broker/data/fetch_session.h"
 #include "server/broker/limits.h"
 #include "server/broker/messages/describe.h"
 #include "server/errors/error_codec.h"
+#include "storage/base/text.h"
 
 namespace flotilla::broker {
 namespace {
@@ -20,16 +20,14 @@ std::string SubscriptionId(NodeId node, uint64_t boot, uint64_t number) {
 }
 
 std::optional<NodeId> NodeOfSubscription(const std::string& id) {
-  uint64_t node = 0;
-  const auto [end, error] = std::from_chars(id.data(), id.data() + id.size(), node);
-  if (error != std::errc() || end == id.data() + id.size() || *end != '-') return std::nullopt;
-  return NodeId{node};
+  const size_t dash = id.find('-');
+  const std::optional<uint64_t> node = dash == std::string::npos ? std::nullopt : ParseNumber<uint64_t>(id.substr(0, dash));
+  return node ? std::optional(NodeId{*node}) : std::nullopt;
 }
 
 ConsumeCalls::ConsumeCalls(const MemberContext& member, Grant grant) : member_(member), grant_(std::move(grant)) {
-  member_.board.Register<v1::ListOffsetsRequest>("/flotilla.v1.ConsumeService/ListOffsets",
-                                                 {.serve = [this](uint64_t id, const auto& r) { ListOffsets(id, r); }});
-  member_.board.Register<v1::GrantCreditRequest>(kGrantCredit, {.serve = [this](uint64_t id, const auto& r) { GrantCredit(id, r); }});
+  member_.board.Register(this, &ConsumeCalls::ListOffsets);
+  member_.board.Register(this, &ConsumeCalls::GrantCredit);
 }
 
 ConsumeCalls::~ConsumeCalls() {
@@ -38,19 +36,19 @@ ConsumeCalls::~ConsumeCalls() {
   }
 }
 
-void ConsumeCalls::ListOffsets(uint64_t id, const v1::ListOffsetsRequest& request) {
+void ConsumeCalls::ListOffsets(PendingCall call, const v1::ListOffsetsRequest& request) {
   const auto items = static_cast<size_t>(request.items_size());
   if (items == 0 || items > limits::kRequestItemsMax) {
-    return member_.board.Fail(id, Status(items == 0 ? Reason::kInvalidArgument : Reason::kLimitExceeded,
-                                         std::to_string(items) + " items; give 1 to " + std::to_string(limits::kRequestItemsMax))
-                                      .With("field", "items"));
+    return call.Fail(Status(items == 0 ? Reason::kInvalidArgument : Reason::kLimitExceeded,
+                            std::to_string(items) + " items; give 1 to " + std::to_string(limits::kRequestItemsMax))
+                         .With("field", "items"));
   }
   const Result<IsolationLevel> isolation = IsolationOf(request.isolation_level());
-  if (!isolation.ok()) return member_.board.Fail(id, isolation.status());
-  const auto begin = [this, id, request, level = *isolation](const Status& synced) {
-    const Caller* caller = member_.board.CallerOf(id);
+  if (!isolation.ok()) return call.Fail(isolation.status());
+  const auto begin = [this, call, request, level = *isolation](const Status& synced) {
+    const Caller* caller = call.caller();
     if (caller == nullptr) return;
-    Lookup lookup{.call = id};
+    Lookup lookup;
     for (int i = 0; i < request.items_size(); ++i) {
       const v1::ListOffsetsItem& item = request.items(i);
       v1::ListOffsetsResult& result = *lookup.response.add_results();
@@ -66,7 +64,7 @@ void ConsumeCalls::ListOffsets(uint64_t id, const v1::ListOffsetsRequest& reques
       *result.mutable_offsets()->mutable_topic() = RefOf(*member_.image().FindTopic(key->topic));
       const uint64_t token = next_token_++;
       lookup.reads.emplace(token, i);
-      call_of_.emplace(token, id);
+      call_of_.emplace(token, call);
       // A single partition without a leader must not take the whole call's deadline with it.
       lookup.tickets.emplace(token, member_.reads.Locate({.partition = *key,
                                                           .start = *start,
@@ -75,8 +73,8 @@ void ConsumeCalls::ListOffsets(uint64_t id, const v1::ListOffsetsRequest& reques
                                                           .isolation = level},
                                                          *caller, token, *this));
     }
-    if (lookup.reads.empty()) return member_.board.Answer(id, lookup.response);
-    lookups_.emplace(id, std::move(lookup));
+    if (lookup.reads.empty()) return call.RespondWith(lookup.response);
+    lookups_.emplace(call, std::move(lookup));
   };
   for (const v1::ListOffsetsItem& item : request.items()) {
     if (FindPartition(item.topic(), item.partition(), member_.image()).ok()) continue;
@@ -88,9 +86,9 @@ void ConsumeCalls::ListOffsets(uint64_t id, const v1::ListOffsetsRequest& reques
 void ConsumeCalls::OnRead(uint64_t token, ReadAnswer answer) {
   const auto at = call_of_.find(token);
   if (at == call_of_.end()) return;
-  const uint64_t id = at->second;
+  const PendingCall call = at->second;
   call_of_.erase(at);
-  Lookup& lookup = lookups_.at(id);
+  Lookup& lookup = lookups_.at(call);
   v1::ListOffsetsResult& result = *lookup.response.mutable_results(lookup.reads.at(token));
   lookup.tickets.erase(token);
   v1::PartitionOffsets& offsets = *result.mutable_offsets();
@@ -111,40 +109,36 @@ void ConsumeCalls::OnRead(uint64_t token, ReadAnswer answer) {
   }
   if (!lookup.tickets.empty()) return;
   const v1::ListOffsetsResponse response = std::move(lookup.response);
-  lookups_.erase(id);
-  member_.board.Answer(id, response);
+  lookups_.erase(call);
+  call.RespondWith(response);
 }
 
-void ConsumeCalls::GrantCredit(uint64_t id, const v1::GrantCreditRequest& request) {
+Reply<v1::GrantCreditResponse> ConsumeCalls::GrantCredit(PendingCall call, const v1::GrantCreditRequest& request) {
   const std::optional<NodeId> node = NodeOfSubscription(request.subscription_id());
-  if (request.total_bytes() < 1 || !node) {
-    return member_.board.Fail(
-        id, Status(Reason::kInvalidArgument,
-                   !node ? "subscription_id " + Quoted(request.subscription_id()) + " is not valid; use the id from SubscriptionStarted"
-                         : "total_bytes " + std::to_string(request.total_bytes()) + " grants nothing; give the total of all grants")
-                .With("field", node ? "total_bytes" : "subscription_id"));
-  }
+  if (!node)
+    return InvalidField("subscription_id", Quoted(request.subscription_id()) + " is not valid; use the id from SubscriptionStarted");
+  if (request.total_bytes() < 1)
+    return InvalidField("total_bytes", std::to_string(request.total_bytes()) + " grants nothing; give the total of all grants");
   const Status gone =
       Refuse(Refusal::kSubscriptionNotFound, "subscription " + Quoted(request.subscription_id()) + " has ended; open a new one")
           .With("subscription_id", request.subscription_id());
   if (*node == member_.self) {
-    const std::optional<int64_t> total = grant_(request, member_.board.PrincipalOf(id));
-    if (!total) return member_.board.Fail(id, gone);
+    const std::optional<int64_t> total = grant_(request, call.principal());
+    if (!total) return gone;
     v1::GrantCreditResponse response;
     response.set_total_bytes(*total);
-    return member_.board.Answer(id, response);
+    return response;
   }
   const metadata::Node* there = member_.image().FindNode(*node);
-  if (there == nullptr || member_.board.Forwarded(id)) return member_.board.Fail(id, gone);
-  member_.board.CallNode(*there,
-                         {.method = kGrantCredit,
-                          .request = request.SerializeAsString(),
-                          .principal = member_.board.PrincipalOf(id),
-                          .timeout = limits::kPeerCallTimeout},
-                         [this, id, gone](const NodeResponse& response) {
-                           if (!response.bytes.ok()) return member_.board.Fail(id, response.replaced ? gone : response.bytes.status());
-                           member_.board.AnswerBytes(id, *response.bytes);
-                         });
+  if (there == nullptr || call.forwarded()) return gone;
+  member_.board.CallNode(
+      *there,
+      {.method = kGrantCredit, .request = request.SerializeAsString(), .principal = call.principal(), .timeout = limits::kPeerCallTimeout},
+      [call, gone](const NodeResponse& response) {
+        if (!response.bytes.ok()) return call.Fail(response.replaced ? gone : response.bytes.status());
+        call.RespondBytes(*response.bytes);
+      });
+  return kDeferred;
 }
 
 }  // namespace flotilla::broker

@@ -20,20 +20,19 @@ class ConsumeCalls final : public CallService, private ReadSink {
 
  private:
   struct Lookup {
-    uint64_t call = 0;
     v1::ListOffsetsResponse response;
     std::map<uint64_t, int> reads;  // by token: which item
     std::map<uint64_t, uint64_t> tickets;
   };
-  void ListOffsets(uint64_t id, const v1::ListOffsetsRequest& request);
-  void GrantCredit(uint64_t id, const v1::GrantCreditRequest& request);
+  void ListOffsets(PendingCall call, const v1::ListOffsetsRequest& request);
+  Reply<v1::GrantCreditResponse> GrantCredit(PendingCall call, const v1::GrantCreditRequest& request);
   void OnRead(uint64_t token, ReadAnswer answer) override;
 
   const MemberContext member_;
   const Grant grant_;
   uint64_t next_token_ = 1;
-  std::map<uint64_t, Lookup> lookups_;    // by call
-  std::map<uint64_t, uint64_t> call_of_;  // by token
+  std::map<PendingCall, Lookup> lookups_;
+  std::map<uint64_t, PendingCall> call_of_;  // by token
 };
 
 // "3-41-7": of the node that serves the stream, so that any node can find it.

@@ -14,17 +14,17 @@ constexpr std::string_view kDescribeGroups = "/flotilla.internal.v1.MembershipSe
 }  // namespace
 
 GroupDescriptions::GroupDescriptions(const MemberContext& member) : member_(member) {
-  member_.board.Register<internal::v1::DescribeGroupsRequest>(
-      kDescribeGroups, {.serve = [this](uint64_t id, const auto& r) { Describe(id, r); }, .repeatable = true});
+  member_.board.Register(this, &GroupDescriptions::Describe, {.name = kDescribeGroups, .repeatable = true});
 }
 
-void GroupDescriptions::Describe(uint64_t id, const internal::v1::DescribeGroupsRequest& request) {
-  if (Status status = CheckGroupCount(request.groups_size()); !status.ok()) return member_.board.Fail(id, status);
+Reply<internal::v1::DescribeGroupsResponse> GroupDescriptions::Describe(PendingCall /*call*/,
+                                                                        const internal::v1::DescribeGroupsRequest& request) {
+  FLOTILLA_RETURN_IF_ERROR(CheckGroupCount(request.groups_size()));
   internal::v1::DescribeGroupsResponse response;
   for (const uint64_t group : request.groups()) {
     if (auto described = DescribeGroup(member_, GroupId{group})) *response.add_groups() = *std::move(described);
   }
-  member_.board.Answer(id, response);
+  return response;
 }
 
 void GroupDescriptions::Ask(const std::vector<GroupId>& groups, Then then) {

@@ -32,7 +32,7 @@ class GroupDescriptions final : public CallService {
     size_t waiting = 0;
     Then then;
   };
-  void Describe(uint64_t id, const internal::v1::DescribeGroupsRequest& request);
+  Reply<internal::v1::DescribeGroupsResponse> Describe(PendingCall call, const internal::v1::DescribeGroupsRequest& request);
   void OnAnswer(const std::shared_ptr<Question>& question, const Result<std::string>& answer);
 
   const MemberContext member_;

@@ -7,6 +7,7 @@
 #include "server/broker/cluster/replica_mover.h"
 #include "server/broker/limits.h"
 #include "server/broker/replicas/log_sizes.h"
+#include "server/errors/refusal.h"
 
 namespace flotilla::broker {
 namespace {
@@ -27,10 +28,8 @@ bool InSync(const raft::ReplicaStatus& replica, raft::Tick now) {
 Status CheckGroupCount(int groups) {
   const auto count = static_cast<uint64_t>(groups);
   if (count <= limits::kRequestItemsMax) return {};
-  return Status(Reason::kLimitExceeded, std::to_string(count) + " groups; the limit is " + std::to_string(limits::kRequestItemsMax))
-      .With("field", "groups")
-      .With("limit", limits::kRequestItemsMax)
-      .With("value", count);
+  return OverLimit("groups", std::to_string(count) + " groups; the limit is " + std::to_string(limits::kRequestItemsMax), count,
+                   limits::kRequestItemsMax);
 }
 
 std::optional<internal::v1::GroupDescription> DescribeGroup(const MemberContext& member, GroupId group) {

@@ -7,6 +7,7 @@
 #include "proto/partitioner.h"
 #include "server/broker/limits.h"
 #include "server/broker/messages/describe.h"
+#include "server/broker/messages/paging.h"
 #include "server/broker/routing/retry.h"
 #include "server/errors/error_codec.h"
 #include "server/errors/refusal.h"
@@ -14,6 +15,7 @@
 #include "server/metadata/compacted_topics.h"
 #include "server/metadata/transactional_topics.h"
 #include "server/partition/scan_prefetch.h"
+#include "storage/base/text.h"
 
 namespace flotilla::broker {
 namespace {
@@ -37,28 +39,6 @@ constexpr std::string_view kOfPartition = "partition:";
 // A page's token ends with this and the topic's id. Below kOfTopicLevel, the next page may be asked of a node that refuses it.
 constexpr char kOfTopic = '@';
 constexpr uint32_t kOfTopicLevel = 9;
-
-std::string ToHex(std::string_view bytes) {
-  constexpr std::string_view kDigits = "0123456789abcdef";
-  std::string text;
-  for (const char byte : bytes) {
-    text.push_back(kDigits[static_cast<uint8_t>(byte) >> 4]);
-    text.push_back(kDigits[static_cast<uint8_t>(byte) & 15]);
-  }
-  return text;
-}
-
-std::optional<std::string> FromHex(std::string_view text) {
-  if (text.size() % 2 != 0) return std::nullopt;
-  std::string bytes;
-  for (size_t i = 0; i < text.size(); i += 2) {
-    uint8_t byte = 0;
-    const auto [end, error] = std::from_chars(text.data() + i, text.data() + i + 2, byte, 16);
-    if (error != std::errc() || end != text.data() + i + 2) return std::nullopt;
-    bytes.push_back(static_cast<char>(byte));
-  }
-  return bytes;
-}
 
 struct ScanPosition {
   std::optional<uint32_t> partition = {};
@@ -137,8 +117,8 @@ ScanPage MergeScanPage(std::vector<ScanRecords::Record> records, std::optional<s
 
 KeyCalls::KeyCalls(const MemberContext& member, LeaderWaits& waits)
     : member_(member), waits_(waits), prefetch_(std::make_unique<partition::ScanPrefetchPool>()) {
-  member_.board.Register<v1::LookupRequest>(kLookup, {.serve = [this](uint64_t id, const auto& r) { Lookup(id, r); }, .look = Look::kCopy});
-  member_.board.Register<v1::ScanRequest>(kScan, {.serve = [this](uint64_t id, const auto& r) { Scan(id, r); }, .look = Look::kCopy});
+  member_.board.Register(this, &KeyCalls::Lookup, {.look = Look::kCopy});
+  member_.board.Register(this, &KeyCalls::Scan, {.look = Look::kCopy});
 }
 
 KeyCalls::~KeyCalls() {
@@ -151,7 +131,7 @@ KeyCalls::~KeyCalls() {
 
 // --- Calls
 
-Result<KeyCalls::Call> KeyCalls::NewCall(uint64_t id, const v1::TopicRef& ref, std::optional<int32_t> partition) {
+Result<KeyCalls::Call> KeyCalls::NewCall(PendingCall pending, const v1::TopicRef& ref, std::optional<int32_t> partition) {
   const Result<const metadata::Topic*> topic = FindTopic(ref, member_.image());
   if (!topic.ok()) return topic.status();
   if (!metadata::IsCompacted(**topic)) {
@@ -159,9 +139,9 @@ Result<KeyCalls::Call> KeyCalls::NewCall(uint64_t id, const v1::TopicRef& ref, s
                                              " is not compacted; to enable compaction: flotilla topic alter NAME --set cleanup=compact")
         .With("topic", (*topic)->name);
   }
-  const Caller* caller = member_.board.CallerOf(id);
+  const Caller* caller = pending.caller();
   if (caller == nullptr) return Status(Reason::kCancelled, "the call has ended");
-  Call call{.caller = *caller, .topic = (*topic)->id, .one_partition = member_.board.Forwarded(id)};
+  Call call{.caller = *caller, .topic = (*topic)->id, .one_partition = pending.forwarded()};
   call.transactional = metadata::AcceptsTransactions(**topic);
   if (partition) {
     // The forwarding node has checked the level, and this node's metadata may be older.
@@ -180,30 +160,27 @@ Result<KeyCalls::Call> KeyCalls::NewCall(uint64_t id, const v1::TopicRef& ref, s
   return call;
 }
 
-void KeyCalls::AddPart(uint64_t id, uint32_t partition, std::vector<int> keys) {
-  Call& call = calls_.at(id);
+void KeyCalls::AddPart(PendingCall pending, uint32_t partition, std::vector<int> keys) {
+  Call& call = calls_.at(pending);
   const metadata::Topic* topic = member_.image().FindTopic(call.topic);
   const bool there = topic != nullptr && partition < topic->partitions.size();
   const GroupId group = there ? topic->partitions[partition]->group : kNoGroup;
-  parts_.emplace(next_token_++, Part{.call = id, .partition = partition, .group = group, .keys = std::move(keys)});
+  parts_.emplace(next_token_++, Part{.call = pending, .partition = partition, .group = group, .keys = std::move(keys)});
   ++call.open;
 }
 
-void KeyCalls::Lookup(uint64_t id, const v1::LookupRequest& request) {
-  Result<Call> call = NewCall(id, request.topic(), NamedPartition(request));
-  if (!call.ok()) return member_.board.Fail(id, call.status());
+void KeyCalls::Lookup(PendingCall pending, const v1::LookupRequest& request) {
+  Result<Call> call = NewCall(pending, request.topic(), NamedPartition(request));
+  if (!call.ok()) return pending.Fail(call.status());
   const auto count = static_cast<size_t>(request.keys_size());
   size_t bytes = 0;
   for (const std::string& key : request.keys()) bytes += key.size();
-  if (count == 0)
-    return member_.board.Fail(id, Status(Reason::kInvalidArgument, "no keys to look up; name 1 to 1,000").With("field", "keys"));
+  if (count == 0) return pending.Fail(WrongField("keys", "no keys to look up; name 1 to 1,000"));
   if (count > limits::kRequestItemsMax || bytes > kLookupBytesMax) {
-    return member_.board.Fail(
-        id, Status(Reason::kLimitExceeded, std::to_string(count) + " keys with " + std::to_string(bytes) + " bytes; a call takes " +
-                                               std::to_string(limits::kRequestItemsMax) + " with 1 MiB in all, send several")
-                .With("field", "keys")
-                .With("limit", limits::kRequestItemsMax)
-                .With("value", count));
+    return pending.Fail(OverLimit("keys",
+                                  std::to_string(count) + " keys with " + std::to_string(bytes) + " bytes; a call takes " +
+                                      std::to_string(limits::kRequestItemsMax) + " with 1 MiB in all, send several",
+                                  count, limits::kRequestItemsMax));
   }
   const auto partitions = static_cast<int32_t>(member_.image().FindTopic(call->topic)->partitions.size());
   std::map<uint32_t, std::vector<int>> by_partition;
@@ -212,59 +189,51 @@ void KeyCalls::Lookup(uint64_t id, const v1::LookupRequest& request) {
   }
   call->lookup = request;
   call->results.resize(count);
-  calls_.insert_or_assign(id, *std::move(call));
+  calls_.insert_or_assign(pending, *std::move(call));
   const uint64_t first = next_token_;
-  for (auto& [partition, keys] : by_partition) AddPart(id, partition, std::move(keys));
+  for (auto& [partition, keys] : by_partition) AddPart(pending, partition, std::move(keys));
   for (uint64_t token = first, end = next_token_; token < end; ++token) Ask(token);
 }
 
-void KeyCalls::Scan(uint64_t id, const v1::ScanRequest& request) {
-  Result<Call> call = NewCall(id, request.topic(), NamedPartition(request));
-  if (!call.ok()) return member_.board.Fail(id, call.status());
+void KeyCalls::Scan(PendingCall pending, const v1::ScanRequest& request) {
+  Result<Call> call = NewCall(pending, request.topic(), NamedPartition(request));
+  if (!call.ok()) return pending.Fail(call.status());
   if (request.page_size() < 0 || request.page_size() > kScanPageMax) {
-    return member_.board.Fail(
-        id, Status(Reason::kInvalidArgument, "page_size " + std::to_string(request.page_size()) + "; use 1 to " +
-                                                 std::to_string(kScanPageMax) + ", or 0 for " + std::to_string(kScanPageDefault))
-                .With("field", "page_size"));
+    return pending.Fail(InvalidField("page_size", std::to_string(request.page_size()) + "; use 1 to " + std::to_string(kScanPageMax) +
+                                                      ", or 0 for " + std::to_string(kScanPageDefault)));
   }
   const std::string_view token = request.page_token();
   const size_t of_topic = std::min(token.find(kOfTopic), token.size());
   const std::optional<ScanPosition> position = ScanPositionOf(token.substr(0, of_topic));
   if (position && of_topic < token.size() && token.substr(of_topic + 1) != call->topic.ToString()) {
-    return member_.board.Fail(
-        id, Status(Reason::kInvalidArgument,
-                   "page_token is from a scan of another topic, or of this one before it was deleted; start again without it")
-                .With("field", "page_token"));
+    return pending.Fail(
+        InvalidField("page_token", "is from a scan of another topic, or of this one before it was deleted; start again without it"));
   }
-  if (!position || position->partition.has_value() != call->one_partition) {
-    return member_.board.Fail(
-        id, Status(Reason::kInvalidArgument, "page_token " + Quoted(request.page_token()) + " is not valid; pass next_page_token unchanged")
-                .With("field", "page_token"));
-  }
+  if (!position || position->partition.has_value() != call->one_partition) return pending.Fail(InvalidPageToken(request.page_token()));
   call->scan = request;
   call->after = position->after;
   if (!call->after && request.has_after_key()) call->after = request.after_key();
   call->count = request.page_size() == 0 ? kScanPageDefault : static_cast<size_t>(request.page_size());
   const bool one = call->one_partition;
   if (one) call->part_count = call->count;
-  calls_.insert_or_assign(id, *std::move(call));
-  if (!one) return BeginScan(id);
-  AddPart(id, *position->partition, {});
+  calls_.insert_or_assign(pending, *std::move(call));
+  if (!one) return BeginScan(pending);
+  AddPart(pending, *position->partition, {});
   Ask(next_token_ - 1);
 }
 
-void KeyCalls::BeginScan(uint64_t id) {
-  Call& call = calls_.at(id);
+void KeyCalls::BeginScan(PendingCall pending) {
+  Call& call = calls_.at(pending);
   const metadata::Topic* topic = member_.image().FindTopic(call.topic);
   if (topic == nullptr) {
-    calls_.erase(id);
-    return member_.board.Fail(id, Refuse(Refusal::kTopicNotFound, "the topic was deleted meanwhile"));
+    calls_.erase(pending);
+    return pending.Fail(Refuse(Refusal::kTopicNotFound, "the topic was deleted meanwhile"));
   }
   call.next_partition = call.partition.value_or(0);
   call.end_partition = call.partition ? *call.partition + 1 : static_cast<uint32_t>(topic->partitions.size());
   if (call.part_count == 0) call.part_count = ScanKeysPerPartition(call.count, call.end_partition - call.next_partition);
   const uint64_t first = next_token_;
-  while (call.next_partition < call.end_partition && call.open < kScanPartsInFlightMax) AddPart(id, call.next_partition++, {});
+  while (call.next_partition < call.end_partition && call.open < kScanPartsInFlightMax) AddPart(pending, call.next_partition++, {});
   for (uint64_t token = first, end = next_token_; token < end; ++token) Ask(token);
 }
 
@@ -429,14 +398,14 @@ void KeyCalls::OnAnswer(uint64_t token, Answer answer) {
     }
     call.results[static_cast<size_t>(part.keys[i])] = std::move(result);
   }
-  const uint64_t id = part.call;
+  const PendingCall pending = part.call;
   if (answer.status.ok() && call.next_partition < call.end_partition) {
     member_.executor.Post([this, next = next_token_] { Ask(next); });
-    AddPart(id, call.next_partition++, {});
+    AddPart(pending, call.next_partition++, {});
   }
   if (!call.lookup || call.one_partition) call.answers.emplace(part.partition, std::move(answer));
   parts_.erase(found);
-  if (--call.open == 0) End(id);
+  if (--call.open == 0) End(pending);
 }
 
 void KeyCalls::Tick() {
@@ -456,18 +425,18 @@ void KeyCalls::Tick() {
 
 // --- Completion
 
-void KeyCalls::End(uint64_t id) {
-  const auto found = calls_.find(id);
+void KeyCalls::End(PendingCall pending) {
+  const auto found = calls_.find(pending);
   Call call = std::move(found->second);
   calls_.erase(found);
   // A forwarded part: the forwarding node handles its failure.
   if (call.one_partition && !call.answers.begin()->second.status.ok()) {
-    return member_.board.Fail(id, call.answers.begin()->second.status);
+    return pending.Fail(call.answers.begin()->second.status);
   }
-  return call.lookup ? EndLookup(id, std::move(call)) : EndScan(id, std::move(call));
+  return call.lookup ? EndLookup(pending, std::move(call)) : EndScan(pending, std::move(call));
 }
 
-void KeyCalls::EndLookup(uint64_t id, Call call) {
+void KeyCalls::EndLookup(PendingCall pending, Call call) {
   v1::LookupResponse response;
   size_t bytes = 0;
   for (std::optional<v1::LookupResult>& result : call.results) {
@@ -476,15 +445,15 @@ void KeyCalls::EndLookup(uint64_t id, Call call) {
     if (bytes > kAnswerBytesMax && response.results_size() != 0) break;
     *response.add_results() = *std::move(result);
   }
-  AnswerCounted(id, call, response.SerializeAsString());
+  AnswerCounted(pending, call, response.SerializeAsString());
 }
 
-void KeyCalls::EndScan(uint64_t id, Call call) {
+void KeyCalls::EndScan(PendingCall pending, Call call) {
   // Each partition may have more keys after the last one that it scanned, so the page ends with the partition that got least far.
   const Answer* shortest = nullptr;
   std::vector<ScanRecords::Record> records;
   for (const auto& [partition, answer] : call.answers) {
-    if (!answer.status.ok()) return member_.board.Fail(id, answer.status);
+    if (!answer.status.ok()) return pending.Fail(answer.status);
     if (answer.upto && (shortest == nullptr || *answer.upto < *shortest->upto)) shortest = &answer;
     records.insert(records.end(), answer.scanned.records.begin(), answer.scanned.records.end());
   }
@@ -498,20 +467,20 @@ void KeyCalls::EndScan(uint64_t id, Call call) {
     if (skewed) call.part_count = std::min(call.count, 4 * call.part_count);
     if (empty) call.after = std::move(page.upto);
     call.answers.clear();
-    calls_.emplace(id, std::move(call));
-    return BeginScan(id);
+    calls_.emplace(pending, std::move(call));
+    return BeginScan(pending);
   }
   v1::ScanResponse token;
   const bool names_topic = !call.one_partition && member_.image().feature_level() >= kOfTopicLevel;
   if (page.upto) token.set_next_page_token(TokenAfterKey(*page.upto) + (names_topic ? kOfTopic + call.topic.ToString() : ""));
   token.AppendToString(&page.response);
-  AnswerCounted(id, call, std::move(page.response));
+  AnswerCounted(pending, call, std::move(page.response));
 }
 
-void KeyCalls::AnswerCounted(uint64_t id, const Call& call, std::string response) {
+void KeyCalls::AnswerCounted(PendingCall pending, const Call& call, std::string response) {
   const std::shared_ptr<Usage> usage = call.one_partition ? nullptr : member_.authorizer.Use(call.caller, call.topic);
   if (usage != nullptr) usage->read_bytes += response.size();
-  member_.board.AnswerBytes(id, std::move(response));
+  pending.RespondBytes(std::move(response));
 }
 
 }  // namespace flotilla::broker

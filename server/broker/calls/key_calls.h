@@ -43,7 +43,7 @@ class KeyCalls final : public CallService, public ReplicaListener, private parti
     ScanRecords scanned = {};
   };
   struct Part {
-    uint64_t call = 0;
+    PendingCall call;
     uint32_t partition = 0;
     GroupId group;
     std::vector<int> keys;   // of a lookup: indexes into the request's keys
@@ -70,11 +70,11 @@ class KeyCalls final : public CallService, public ReplicaListener, private parti
     std::vector<std::optional<v1::LookupResult>> results = {};
   };
 
-  void Lookup(uint64_t id, const v1::LookupRequest& request);
-  void Scan(uint64_t id, const v1::ScanRequest& request);
-  Result<Call> NewCall(uint64_t id, const v1::TopicRef& ref, std::optional<int32_t> partition);
-  void AddPart(uint64_t id, uint32_t partition, std::vector<int> keys);
-  void BeginScan(uint64_t id);
+  void Lookup(PendingCall pending, const v1::LookupRequest& request);
+  void Scan(PendingCall pending, const v1::ScanRequest& request);
+  Result<Call> NewCall(PendingCall pending, const v1::TopicRef& ref, std::optional<int32_t> partition);
+  void AddPart(PendingCall pending, uint32_t partition, std::vector<int> keys);
+  void BeginScan(PendingCall pending);
 
   void Ask(uint64_t token);
   void AskHere(uint64_t token, partition::Partition& partition);
@@ -84,16 +84,16 @@ class KeyCalls final : public CallService, public ReplicaListener, private parti
   bool WaitsOn(const Part& part, const Status& status) const;
   void OnKeys(uint64_t token, partition::KeyAnswer answer) override;
   void OnLeaderAwaited(uint64_t token) override;
-  void End(uint64_t id);
-  void EndLookup(uint64_t id, Call call);
-  void EndScan(uint64_t id, Call call);
-  void AnswerCounted(uint64_t id, const Call& call, std::string response);
+  void End(PendingCall pending);
+  void EndLookup(PendingCall pending, Call call);
+  void EndScan(PendingCall pending, Call call);
+  void AnswerCounted(PendingCall pending, const Call& call, std::string response);
 
   const MemberContext member_;
   LeaderWaits& waits_;
   const std::unique_ptr<partition::ScanPrefetchPool> prefetch_;
   uint64_t next_token_ = 1;
-  std::map<uint64_t, Call> calls_;  // by the board's number
+  std::map<PendingCall, Call> calls_;
   std::map<uint64_t, Part> parts_;  // by token
 };
 

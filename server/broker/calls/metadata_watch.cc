@@ -20,16 +20,14 @@ MetadataWatch::MetadataWatch(const Surroundings& around, const v1::WatchMetadata
       seen_(static_cast<uint64_t>(std::max<int64_t>(request.after_version(), 0))),
       handed_at_(around.time.now()) {
   if (request.after_version() < 0) {
-    End(Status(Reason::kInvalidArgument, "after_version " + std::to_string(request.after_version()) + " is negative; versions begin at 0")
-            .With("field", "after_version"));
+    End(InvalidField("after_version", std::to_string(request.after_version()) + " is negative; versions begin at 0"));
     return;
   }
   if (topics_.size() > limits::kRequestItemsMax) {
-    End(Status(Reason::kLimitExceeded, std::to_string(topics_.size()) + " topics; the limit is " +
-                                           std::to_string(limits::kRequestItemsMax) + "; leave them out to watch all")
-            .With("field", "topics")
-            .With("limit", limits::kRequestItemsMax)
-            .With("value", topics_.size()));
+    End(OverLimit("topics",
+                  std::to_string(topics_.size()) + " topics; the limit is " + std::to_string(limits::kRequestItemsMax) +
+                      "; leave them out to watch all",
+                  topics_.size(), limits::kRequestItemsMax));
     return;
   }
   for (const v1::TopicRef& topic : topics_) {

@@ -25,83 +25,67 @@ bool Touches(const metadata::Partition& partition, NodeId node) {
          std::any_of(arriving.begin(), arriving.end(), [node](const ReplicaId& replica) { return replica.node == node; });
 }
 
-Status NoSuchNode(int32_t node_id) {
-  return Refuse(Refusal::kNodeNotFound, "node " + std::to_string(node_id) + " is not in the cluster")
-      .With("node_id", std::to_string(node_id));
-}
-
 }  // namespace
 
 MoveCalls::MoveCalls(const MemberContext& member, Decisions& decisions, GroupDescriptions& descriptions)
     : member_(member), decisions_(decisions), descriptions_(descriptions), moves_(kPacesKept), balancings_(1) {
-  CallBoard& board = member_.board;
-  constexpr auto kPlace = Place::kMetadataLeader;
-  board.Register<v1::MovePartitionRequest>("/flotilla.v1.AdminService/MovePartition",
-                                           {.place = kPlace, .serve = [this](uint64_t id, const auto& r) { Move(id, r); }});
-  board.Register<v1::RebuildReplicaRequest>("/flotilla.v1.AdminService/RebuildReplica",
-                                            {.place = kPlace, .serve = [this](uint64_t id, const auto& r) { Rebuild(id, r); }});
-  board.Register<v1::CancelMoveRequest>("/flotilla.v1.AdminService/CancelMove",
-                                        {.place = kPlace, .serve = [this](uint64_t id, const auto& r) { Cancel(id, r); }});
-  board.Register<v1::ListMovesRequest>("/flotilla.v1.AdminService/ListMoves",
-                                       {.place = kPlace, .serve = [this](uint64_t id, const auto& r) { List(id, r); }});
-  board.Register<v1::StartBalanceRequest>("/flotilla.v1.ClusterService/StartBalance",
-                                          {.place = kPlace, .serve = [this](uint64_t id, const auto& r) { StartBalance(id, r); }});
-  board.Register<v1::GetBalanceRequest>("/flotilla.v1.ClusterService/GetBalance",
-                                        {.place = kPlace, .serve = [this](uint64_t id, const auto&) { GetBalance(id); }});
-  board.Register<v1::CancelBalanceRequest>("/flotilla.v1.ClusterService/CancelBalance",
-                                           {.place = kPlace, .serve = [this](uint64_t id, const auto&) { CancelBalance(id); }});
+  member_.board.Register(this, &MoveCalls::Move, {.place = Place::kMetadataLeader});
+  member_.board.Register(this, &MoveCalls::Rebuild, {.place = Place::kMetadataLeader});
+  member_.board.Register(this, &MoveCalls::Cancel, {.place = Place::kMetadataLeader});
+  member_.board.Register(this, &MoveCalls::List, {.place = Place::kMetadataLeader});
+  member_.board.Register(this, &MoveCalls::StartBalance, {.place = Place::kMetadataLeader});
+  member_.board.Register(this, &MoveCalls::GetBalance, {.place = Place::kMetadataLeader});
+  member_.board.Register(this, &MoveCalls::CancelBalance, {.place = Place::kMetadataLeader});
 }
 
 // --- One by one
 
-void MoveCalls::Move(uint64_t id, const v1::MovePartitionRequest& request) {
-  if (request.from_node_id() <= 0) return member_.board.Fail(id, NoSuchNode(request.from_node_id()));
-  if (request.to_node_id() < 0) return member_.board.Fail(id, NoSuchNode(request.to_node_id()));
-  Decide<v1::MovePartitionResponse>(id, request,
-                                    metadata::MoveReplica{.topic = {},
-                                                          .from = NodeId{static_cast<uint64_t>(request.from_node_id())},
-                                                          .to = NodeId{static_cast<uint64_t>(request.to_node_id())}});
+Reply<v1::MovePartitionResponse> MoveCalls::Move(PendingCall call, const v1::MovePartitionRequest& request) {
+  if (request.from_node_id() <= 0) return NoSuchNode(request.from_node_id());
+  if (request.to_node_id() < 0) return NoSuchNode(request.to_node_id());
+  return Decide<v1::MovePartitionResponse>(call, request,
+                                           metadata::MoveReplica{.topic = {},
+                                                                 .from = NodeId{static_cast<uint64_t>(request.from_node_id())},
+                                                                 .to = NodeId{static_cast<uint64_t>(request.to_node_id())}});
 }
 
-void MoveCalls::Rebuild(uint64_t id, const v1::RebuildReplicaRequest& request) {
-  if (request.node_id() <= 0) return member_.board.Fail(id, NoSuchNode(request.node_id()));
-  Decide<v1::RebuildReplicaResponse>(id, request,
-                                     metadata::RebuildReplica{.topic = {}, .node = NodeId{static_cast<uint64_t>(request.node_id())}});
+Reply<v1::RebuildReplicaResponse> MoveCalls::Rebuild(PendingCall call, const v1::RebuildReplicaRequest& request) {
+  if (request.node_id() <= 0) return NoSuchNode(request.node_id());
+  return Decide<v1::RebuildReplicaResponse>(
+      call, request, metadata::RebuildReplica{.topic = {}, .node = NodeId{static_cast<uint64_t>(request.node_id())}});
 }
 
-void MoveCalls::Cancel(uint64_t id, const v1::CancelMoveRequest& request) {
-  Decide<v1::CancelMoveResponse>(id, request, metadata::CancelMove{.topic = {}});
+Reply<v1::CancelMoveResponse> MoveCalls::Cancel(PendingCall call, const v1::CancelMoveRequest& request) {
+  return Decide<v1::CancelMoveResponse>(call, request, metadata::CancelMove{.topic = {}});
 }
 
 template <typename Response, typename Request, typename Change>
-void MoveCalls::Decide(uint64_t id, const Request& request, Change change) {
-  if (!request.has_partition()) {
-    return member_.board.Fail(id, Status(Reason::kInvalidArgument, "no partition is named; set partition").With("field", "partition"));
-  }
-  const Result<metadata::TopicSelector> selector = SelectorOf(request.partition().topic());
-  if (!selector.ok()) return member_.board.Fail(id, selector.status());
-  change.topic = *selector;
+Reply<Response> MoveCalls::Decide(PendingCall call, const Request& request, Change change) {
+  FLOTILLA_RETURN_IF_ERROR(CheckHasPartition(request));
+  FLOTILLA_ASSIGN_OR_RETURN(change.topic, SelectorOf(request.partition().topic()));
   change.partition = request.partition().partition();
-  change.tag = {.request_id = request.request_id(), .validate_only = request.validate_only()};
+  change.tag = TagOf(request);
   if (request.validate_only()) {
-    const Result<metadata::Shared<metadata::Image>> after = ImageAfter(change, member_.image(), member_.time.clock().WallMillis());
-    return after.ok() ? AnswerMove<Response>(id, request.partition(), *after, {}) : member_.board.Fail(id, after.status());
+    FLOTILLA_ASSIGN_OR_RETURN(const metadata::Shared<metadata::Image> after, ImageAfter(change, member_));
+    AnswerMove<Response>(call, request.partition(), after, {});
+    return kDeferred;
   }
-  decisions_.Submit(change, [this, id, ref = request.partition()](const metadata::Answer& answer) {
-    if (!answer.status.ok()) return member_.board.Fail(id, answer.status);
-    AnswerMove<Response>(id, ref, member_.metadata.image(), answer.version);
+  decisions_.Submit(change, [this, call, ref = request.partition()](const metadata::Answer& answer) {
+    if (!answer.status.ok()) return call.Fail(answer.status);
+    AnswerMove<Response>(call, ref, member_.metadata.image(), answer.version);
   });
+  return kDeferred;
 }
 
 template <typename Response>
-void MoveCalls::AnswerMove(uint64_t id, const v1::PartitionRef& ref, const metadata::Shared<metadata::Image>& image, LogIndex version) {
+void MoveCalls::AnswerMove(PendingCall call, const v1::PartitionRef& ref, const metadata::Shared<metadata::Image>& image,
+                           LogIndex version) {
   const Result<GroupId> group = FindGroup(ref, *image);
-  if (!group.ok()) return member_.board.Fail(id, group.status());
-  descriptions_.Ask({*group}, [this, id, group = *group, image, version](const GroupDescriptions::Found& found) {
+  if (!group.ok()) return call.Fail(group.status());
+  descriptions_.Ask({*group}, [this, call, group = *group, image, version](const GroupDescriptions::Found& found) {
     Response response;
     *response.mutable_move() = Describe(PlaceOf(group, *image), found);
-    response.set_metadata_version(static_cast<int64_t>(version.value()));
-    member_.board.Answer(id, response, version);
+    call.RespondAfter(version, response);
   });
 }
 
@@ -116,32 +100,32 @@ v1::Move MoveCalls::Describe(const PartitionPlace& place, const GroupDescription
   return move;
 }
 
-void MoveCalls::List(uint64_t id, const v1::ListMovesRequest& request) {
-  const Result<Page> page = PageOf(request.page_size(), request.page_token());
-  if (!page.ok()) return member_.board.Fail(id, page.status());
+Reply<v1::ListMovesResponse> MoveCalls::List(PendingCall call, const v1::ListMovesRequest& request) {
+  FLOTILLA_ASSIGN_OR_RETURN(const Page page, PageOf(request.page_size(), request.page_token()));
   const NodeId node{static_cast<uint64_t>(std::max(request.node_id(), 0))};
-  if (request.node_id() != 0 && member_.image().FindNode(node) == nullptr) return member_.board.Fail(id, NoSuchNode(request.node_id()));
+  if (request.node_id() != 0 && member_.image().FindNode(node) == nullptr) return NoSuchNode(request.node_id());
   std::map<std::string, GroupId> rows;
   member_.image().moving.ForEach([&](GroupId group, metadata::MoveCause) {
     const PartitionPlace place = PlaceOf(group, member_.image());
     if (node.value() != 0 && !Touches(*place.partition, node)) return;
     const std::string name = SortKeyOf(*place.topic, place.partition->number);
-    if (name > page->after) rows.emplace(name, group);
+    if (name > page.after) rows.emplace(name, group);
   });
   v1::ListMovesResponse start;
-  if (rows.size() > page->size) {
-    rows.erase(std::next(rows.begin(), static_cast<ptrdiff_t>(page->size)), rows.end());
+  if (rows.size() > page.size) {
+    rows.erase(std::next(rows.begin(), static_cast<ptrdiff_t>(page.size)), rows.end());
     start.set_next_page_token(TokenAfter(rows.rbegin()->first));
   }
   std::vector<GroupId> groups;
   for (const auto& [name, group] : rows) groups.push_back(group);
-  descriptions_.Ask(groups, [this, id, groups, response = std::move(start)](const GroupDescriptions::Found& found) mutable {
+  descriptions_.Ask(groups, [this, call, groups, response = std::move(start)](const GroupDescriptions::Found& found) mutable {
     for (const GroupId group : groups) {
       const PartitionPlace place = PlaceOf(group, member_.image());
       if (place.partition != nullptr && place.partition->movement) *response.add_moves() = Describe(place, found);
     }
-    member_.board.Answer(id, response);
+    call.RespondWith(response);
   });
+  return kDeferred;
 }
 
 // --- Many at once
@@ -154,7 +138,7 @@ std::vector<GroupId> MoveCalls::Balancing() const {
   return groups;
 }
 
-void MoveCalls::StartBalance(uint64_t id, const v1::StartBalanceRequest& request) {
+void MoveCalls::StartBalance(PendingCall call, const v1::StartBalanceRequest& request) {
   const metadata::MovePlan plan = PlanBalance(member_.image(), member_.controller.sizes(), {});
   v1::StartBalanceResponse response;
   response.set_move_count(static_cast<int32_t>(plan.moves.size()));
@@ -172,16 +156,15 @@ void MoveCalls::StartBalance(uint64_t id, const v1::StartBalanceRequest& request
   response.set_bytes_total(bytes);
   const bool even = plan.moves.empty() && plan.leaders.empty();
   const metadata::StartBalance start{.planned_moves = plan.moves.size(), .validate_only = request.validate_only() || even};
-  decisions_.Submit(start, [this, id, response, only_checked = start.validate_only](const metadata::Answer& answer) mutable {
-    if (!answer.status.ok()) return member_.board.Fail(id, answer.status);
-    if (only_checked) return member_.board.Answer(id, response);
-    response.set_metadata_version(static_cast<int64_t>(answer.version.value()));
-    member_.board.Answer(id, response, answer.version);
+  decisions_.Submit(start, [call, response, only_checked = start.validate_only](const metadata::Answer& answer) {
+    if (!answer.status.ok()) return call.Fail(answer.status);
+    if (only_checked) return call.RespondWith(response);
+    call.RespondAfter(answer.version, response);
   });
 }
 
-void MoveCalls::GetBalance(uint64_t id) {
-  descriptions_.Ask(Balancing(), [this, id](const GroupDescriptions::Found& found) {
+void MoveCalls::GetBalance(PendingCall call, const v1::GetBalanceRequest& /*request*/) {
+  descriptions_.Ask(Balancing(), [this, call](const GroupDescriptions::Found& found) {
     const metadata::Image& image = member_.image();
     const metadata::MovePlanOptions options;
     v1::GetBalanceResponse response;
@@ -207,19 +190,18 @@ void MoveCalls::GetBalance(uint64_t id) {
     const Pace pace = balancings_.Look({.what = 0, .since = response.start_time_ms()}, left, member_.time.clock().Now());
     response.set_percent(left == 0 ? 100 : static_cast<int32_t>(99 * (pace.most - left) / pace.most));
     response.set_remaining_ms(pace.remaining_ms);
-    member_.board.Answer(id, response);
+    call.RespondWith(response);
   });
 }
 
-void MoveCalls::CancelBalance(uint64_t id) {
+void MoveCalls::CancelBalance(PendingCall call, const v1::CancelBalanceRequest& /*request*/) {
   const auto running = static_cast<int32_t>(Balancing().size());
-  decisions_.Submit(metadata::CancelBalance{}, [this, id, running](const metadata::Answer& answer) {
-    if (!answer.status.ok()) return member_.board.Fail(id, answer.status);
+  decisions_.Submit(metadata::CancelBalance{}, [call, running](const metadata::Answer& answer) {
+    if (!answer.status.ok()) return call.Fail(answer.status);
     v1::CancelBalanceResponse response;
-    if (answer.outcome.repeated) return member_.board.Answer(id, response);
+    if (answer.outcome.repeated) return call.RespondWith(response);
     response.set_moves_cancelled(running);
-    response.set_metadata_version(static_cast<int64_t>(answer.version.value()));
-    member_.board.Answer(id, response, answer.version);
+    call.RespondAfter(answer.version, response);
   });
 }
 

@@ -19,19 +19,19 @@ class MoveCalls final : public CallService {
   MoveCalls(const MemberContext& member, Decisions& decisions, GroupDescriptions& descriptions);
 
  private:
-  void Move(uint64_t id, const v1::MovePartitionRequest& request);
-  void Rebuild(uint64_t id, const v1::RebuildReplicaRequest& request);
-  void Cancel(uint64_t id, const v1::CancelMoveRequest& request);
-  void List(uint64_t id, const v1::ListMovesRequest& request);
+  Reply<v1::MovePartitionResponse> Move(PendingCall call, const v1::MovePartitionRequest& request);
+  Reply<v1::RebuildReplicaResponse> Rebuild(PendingCall call, const v1::RebuildReplicaRequest& request);
+  Reply<v1::CancelMoveResponse> Cancel(PendingCall call, const v1::CancelMoveRequest& request);
+  Reply<v1::ListMovesResponse> List(PendingCall call, const v1::ListMovesRequest& request);
   // Decides, or looks what it would be with validate_only, and answers with the move.
   template <typename Response, typename Request, typename Change>
-  void Decide(uint64_t id, const Request& request, Change change);
+  Reply<Response> Decide(PendingCall call, const Request& request, Change change);
   template <typename Response>
-  void AnswerMove(uint64_t id, const v1::PartitionRef& ref, const metadata::Shared<metadata::Image>& image, LogIndex version);
+  void AnswerMove(PendingCall call, const v1::PartitionRef& ref, const metadata::Shared<metadata::Image>& image, LogIndex version);
 
-  void StartBalance(uint64_t id, const v1::StartBalanceRequest& request);
-  void GetBalance(uint64_t id);
-  void CancelBalance(uint64_t id);
+  void StartBalance(PendingCall call, const v1::StartBalanceRequest& request);
+  void GetBalance(PendingCall call, const v1::GetBalanceRequest& request);
+  void CancelBalance(PendingCall call, const v1::CancelBalanceRequest& request);
   // Groups whose moves are of it.
   std::vector<GroupId> Balancing() const;
 

@@ -3,7 +3,6 @@
 #pragma once
 
 #include <map>
-#include <string_view>
 #include <vector>
 
 #include "flotilla/v1/cluster.pb.h"
@@ -19,17 +18,15 @@ class NodeCalls final : public CallService {
   NodeCalls(const MemberContext& member, Decisions& decisions, GroupDescriptions& descriptions);
 
  private:
-  void List(uint64_t id, const v1::ListNodesRequest& request);
-  void Get(uint64_t id, const v1::GetNodeRequest& request);
-  void AnswerGet(uint64_t id, NodeId node, const GroupDescriptions::Found& found);
-  void CheckSafeToStop(uint64_t id, const v1::CheckSafeToStopRequest& request);
-  void Remove(uint64_t id, const v1::RemoveNodeRequest& request);
+  Reply<v1::ListNodesResponse> List(PendingCall call, const v1::ListNodesRequest& request);
+  Reply<v1::GetNodeResponse> Get(PendingCall call, const v1::GetNodeRequest& request);
+  Result<v1::GetNodeResponse> DescribeWithEvacuation(int32_t node_id, const GroupDescriptions::Found& found);
+  Reply<v1::CheckSafeToStopResponse> CheckSafeToStop(PendingCall call, const v1::CheckSafeToStopRequest& request);
+  Reply<v1::RemoveNodeResponse> Remove(PendingCall call, const v1::RemoveNodeRequest& request);
   template <typename Request, typename Response>
-  void RegisterModeChange(std::string_view name, const metadata::ChangeNodeMode& change);
+  void RegisterModeChange(const metadata::ChangeNodeMode& change);
 
   v1::Node Describe(const metadata::Node& node, const std::map<NodeId, metadata::NodeReport>& reports) const;
-  // Null after it has failed the call: NODE_NOT_FOUND.
-  const metadata::Node* FindOrFail(uint64_t id, int32_t node_id);
   std::vector<GroupId> GroupsOn(NodeId node) const;
 
   const MemberContext member_;

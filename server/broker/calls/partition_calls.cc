@@ -10,6 +10,7 @@
 #include "server/broker/limits.h"
 #include "server/broker/messages/describe.h"
 #include "server/broker/messages/paging.h"
+#include "server/errors/refusal.h"
 #include "server/feature_levels.h"
 #include "server/metadata/compacted_topics.h"
 #include "server/partition/trim_check.h"
@@ -21,48 +22,43 @@ namespace {
 // A transfer that takes longer did not work: an election timeout, and room.
 constexpr Duration kTransferTimeout = std::chrono::seconds(5);
 
+// The metadata's group if the request names no partition.
 template <typename Request>
-auto GroupNamedBy(const metadata::MetadataMachine& metadata) {
-  return [&metadata](const Request& request) -> Result<GroupId> {
-    if (!request.has_partition()) {
-      if constexpr (std::is_same_v<Request, v1::TrimPartitionRequest>) {
-        return Status(Reason::kInvalidArgument, "no partition is named; set partition").With("field", "partition");
-      }
-      return metadata::kMetadataGroup;
-    }
-    return FindGroup(request.partition(), *metadata.image());
-  };
+Result<GroupId> GroupOrMetadata(const Request& request, const metadata::Image& image) {
+  return request.has_partition() ? FindGroup(request.partition(), image) : metadata::kMetadataGroup;
+}
+
+template <typename Request>
+Result<GroupId> GroupNamedBy(const Request& request, const metadata::Image& image) {
+  FLOTILLA_RETURN_IF_ERROR(CheckHasPartition(request));
+  return FindGroup(request.partition(), image);
 }
 
 Result<GroupId> GroupOfProducers(const v1::DescribeProducersRequest& request, const metadata::Image& image) {
   FLOTILLA_RETURN_IF_ERROR(metadata::CheckLevel("DescribeProducers", feature::kTransactions.level, image));
-  if (!request.has_partition()) return Status(Reason::kInvalidArgument, "no partition is named; set partition").With("field", "partition");
-  return FindGroup(request.partition(), image);
+  return GroupNamedBy(request, image);
+}
+
+v1::TransferLeadershipResponse TransferredTo(const Leader& leader) {
+  v1::TransferLeadershipResponse response;
+  response.set_leader_node_id(static_cast<int32_t>(leader.node.value()));
+  response.set_leader_epoch(static_cast<int64_t>(leader.epoch.value()));
+  return response;
 }
 
 }  // namespace
 
 PartitionCalls::PartitionCalls(const MemberContext& member, GroupDescriptions& descriptions)
     : member_(member), descriptions_(descriptions) {
-  CallBoard& board = member_.board;
-  board.Register<v1::ListPartitionsRequest>("/flotilla.v1.AdminService/ListPartitions",
-                                            {.serve = [this](uint64_t id, const auto& r) { List(id, r); }, .look = Look::kCopy});
-  board.Register<v1::TrimPartitionRequest>("/flotilla.v1.AdminService/TrimPartition",
-                                           {.place = Place::kGroupLeader,
-                                            .serve = [this](uint64_t id, const auto& r) { Trim(id, r); },
-                                            .group = GroupNamedBy<v1::TrimPartitionRequest>(member_.metadata)});
-  board.Register<v1::DescribeProducersRequest>("/flotilla.v1.TransactionService/DescribeProducers",
-                                               {.place = Place::kGroupLeader,
-                                                .serve = [this](uint64_t id, const auto& r) { DescribeProducers(id, r); },
-                                                .group = [this](const auto& r) { return GroupOfProducers(r, member_.image()); }});
-  board.Register<v1::GetQuorumRequest>("/flotilla.v1.ClusterService/GetQuorum",
-                                       {.place = Place::kGroupLeader,
-                                        .serve = [this](uint64_t id, const auto& r) { Quorum(id, r); },
-                                        .group = GroupNamedBy<v1::GetQuorumRequest>(member_.metadata)});
-  board.Register<v1::TransferLeadershipRequest>("/flotilla.v1.ClusterService/TransferLeadership",
-                                                {.place = Place::kGroupLeader,
-                                                 .serve = [this](uint64_t id, const auto& r) { TransferTo(id, r); },
-                                                 .group = GroupNamedBy<v1::TransferLeadershipRequest>(member_.metadata)});
+  const auto at_leader = [this]<typename Request>(Result<GroupId> (*group_of)(const Request&, const metadata::Image&)) {
+    const auto group = [this, group_of](const Request& request) { return group_of(request, member_.image()); };
+    return CallBoard::Handler<Request>{.place = Place::kGroupLeader, .group = group};
+  };
+  member_.board.Register(this, &PartitionCalls::List, {.look = Look::kCopy});
+  member_.board.Register(this, &PartitionCalls::Trim, at_leader(&GroupNamedBy<v1::TrimPartitionRequest>));
+  member_.board.Register(this, &PartitionCalls::DescribeProducers, at_leader(&GroupOfProducers));
+  member_.board.Register(this, &PartitionCalls::Quorum, at_leader(&GroupOrMetadata<v1::GetQuorumRequest>));
+  member_.board.Register(this, &PartitionCalls::TransferTo, at_leader(&GroupOrMetadata<v1::TransferLeadershipRequest>));
 }
 
 PartitionCalls::~PartitionCalls() {
@@ -72,21 +68,15 @@ PartitionCalls::~PartitionCalls() {
 
 // --- Lists
 
-void PartitionCalls::List(uint64_t id, const v1::ListPartitionsRequest& request) {
-  const Result<Page> page = PageOf(request.page_size(), request.page_token());
-  if (!page.ok()) return member_.board.Fail(id, page.status());
+Reply<v1::ListPartitionsResponse> PartitionCalls::List(PendingCall call, const v1::ListPartitionsRequest& request) {
+  FLOTILLA_ASSIGN_OR_RETURN(const Page page, PageOf(request.page_size(), request.page_token()));
   const metadata::Image& image = member_.image();
   const metadata::Topic* only = nullptr;
   if (request.has_topic()) {
-    const Result<const metadata::Topic*> topic = FindTopic(request.topic(), image);
-    if (!topic.ok()) return member_.board.Fail(id, topic.status());
-    only = *topic;
+    FLOTILLA_ASSIGN_OR_RETURN(only, FindTopic(request.topic(), image));
   }
   const NodeId node{static_cast<uint64_t>(std::max(request.node_id(), 0))};
-  if (request.node_id() != 0 && image.FindNode(node) == nullptr) {
-    return member_.board.Fail(id, Refuse(Refusal::kNodeNotFound, "node " + std::to_string(request.node_id()) + " is not in the cluster")
-                                      .With("node_id", std::to_string(request.node_id())));
-  }
+  if (request.node_id() != 0 && image.FindNode(node) == nullptr) return NoSuchNode(request.node_id());
   struct Row {
     Uuid topic;
     uint32_t partition;
@@ -94,9 +84,9 @@ void PartitionCalls::List(uint64_t id, const v1::ListPartitionsRequest& request)
   };
   std::vector<Row> rows;
   const auto consider = [&](const metadata::Topic& topic) {
-    if (!security::Sees(image, member_.board.PrincipalOf(id), topic)) return;
+    if (!security::Sees(image, call.principal(), topic)) return;
     for (const auto& partition : topic.partitions) {
-      if (SortKeyOf(topic, partition->number) <= page->after) continue;
+      if (SortKeyOf(topic, partition->number) <= page.after) continue;
       if (node.value() != 0 && !partition->ReplicaOn(node).valid()) continue;
       if (request.filter() == v1::PARTITION_FILTER_LEADERLESS && member_.leaders.Of(partition->group).node.value() != 0) continue;
       rows.push_back({topic.id, partition->number, partition->group});
@@ -109,12 +99,12 @@ void PartitionCalls::List(uint64_t id, const v1::ListPartitionsRequest& request)
   }
   // A filter that only leaders can judge looks at more than it shows.
   const bool judged = request.filter() == v1::PARTITION_FILTER_UNDER_REPLICATED;
-  const size_t looked_at = std::min(rows.size(), judged ? limits::kRequestItemsMax : page->size);
+  const size_t looked_at = std::min(rows.size(), judged ? limits::kRequestItemsMax : page.size);
   const bool more = looked_at < rows.size();
   rows.resize(looked_at);
   std::vector<GroupId> groups;
   for (const Row& row : rows) groups.push_back(row.group);
-  descriptions_.Ask(groups, [this, id, rows, more, judged, size = page->size](const GroupDescriptions::Found& found) {
+  descriptions_.Ask(groups, [this, call, rows, more, judged, size = page.size](const GroupDescriptions::Found& found) {
     v1::ListPartitionsResponse response;
     std::string last;
     bool full = false;
@@ -136,19 +126,20 @@ void PartitionCalls::List(uint64_t id, const v1::ListPartitionsRequest& request)
       *response.add_partitions() = DetailsOf(*topic, *topic->partitions[row.partition], found);
     }
     if ((more || full) && !last.empty()) response.set_next_page_token(TokenAfter(last));
-    AnswerWithOwners(id, std::move(response));
+    AnswerWithOwners(call, std::move(response));
   });
+  return kDeferred;
 }
 
-void PartitionCalls::AnswerWithOwners(uint64_t id, v1::ListPartitionsResponse response) {
-  const Caller* caller = member_.board.CallerOf(id);
+void PartitionCalls::AnswerWithOwners(PendingCall call, v1::ListPartitionsResponse response) {
+  const Caller* caller = call.caller();
   if (caller == nullptr) return;
   const auto shared = std::make_shared<v1::ListPartitionsResponse>(std::move(response));
   std::vector<v1::OpenTransaction*> open;
   for (v1::PartitionDetails& details : *shared->mutable_partitions()) {
     if (details.has_oldest_open_transaction()) open.push_back(details.mutable_oldest_open_transaction());
   }
-  AddTransactionOwners(member_, *caller, open, [this, id, shared] { member_.board.Answer(id, *shared); });
+  AddTransactionOwners(member_, *caller, open, [call, shared] { call.RespondWith(*shared); });
 }
 
 v1::PartitionDetails PartitionCalls::DetailsOf(const metadata::Topic& topic, const metadata::Partition& partition,
@@ -186,12 +177,11 @@ v1::PartitionDetails PartitionCalls::DetailsOf(const metadata::Topic& topic, con
 
 // --- Producers
 
-void PartitionCalls::DescribeProducers(uint64_t id, const v1::DescribeProducersRequest& request) {
-  const Result<GroupId> group = GroupOfProducers(request, member_.image());
-  if (!group.ok()) return member_.board.Fail(id, group.status());
-  const partition::Partition* replica = member_.replicas.Find(*group);
-  if (replica == nullptr) return member_.board.Fail(id, Status(Reason::kNoLeader, "this node does not have the partition (any more)"));
-  if (const Status status = replica->MayServe(); !status.ok()) return member_.board.Fail(id, status);
+Reply<v1::DescribeProducersResponse> PartitionCalls::DescribeProducers(PendingCall /*call*/, const v1::DescribeProducersRequest& request) {
+  FLOTILLA_ASSIGN_OR_RETURN(const GroupId group, GroupOfProducers(request, member_.image()));
+  const partition::Partition* replica = member_.replicas.Find(group);
+  if (replica == nullptr) return Status(Reason::kNoLeader, "this node does not have the partition (any more)");
+  FLOTILLA_RETURN_IF_ERROR(replica->MayServe());
   v1::DescribeProducersResponse response;
   for (const partition::ActiveProducer& producer : replica->ActiveProducers()) {
     v1::ActiveProducer& described = *response.add_producers();
@@ -203,80 +193,70 @@ void PartitionCalls::DescribeProducers(uint64_t id, const v1::DescribeProducersR
   for (const partition::OpenTransaction& open : replica->transactions().Open()) {
     *response.add_open_transactions() = DescribeOpenTransaction(open);
   }
-  member_.board.Answer(id, response);
+  return response;
 }
 
 // --- Trim
 
-void PartitionCalls::Trim(uint64_t id, const v1::TrimPartitionRequest& request) {
+Reply<v1::TrimPartitionResponse> PartitionCalls::Trim(PendingCall call, const v1::TrimPartitionRequest& request) {
   if (request.before_offset() < 0) {
-    return member_.board.Fail(id, Status(Reason::kInvalidArgument,
-                                         "before_offset " + std::to_string(request.before_offset()) + " is negative; offsets begin at 0")
-                                      .With("field", "before_offset"));
+    return InvalidField("before_offset", std::to_string(request.before_offset()) + " is negative; offsets begin at 0");
   }
   // Not of the cluster's own topics, which see to their logs themselves.
-  const Result<metadata::PartitionKey> key = FindPartition(request.partition().topic(), request.partition().partition(), member_.image());
-  if (!key.ok()) return member_.board.Fail(id, key.status());
-  const Result<GroupId> group = FindGroup(request.partition(), member_.image());
-  if (!group.ok()) return member_.board.Fail(id, group.status());
-  partition::Partition* partition = member_.replicas.Find(*group);
-  if (partition == nullptr) return member_.board.Fail(id, Status(Reason::kNoLeader, "this node does not have the partition (any more)"));
+  FLOTILLA_RETURN_IF_ERROR(FindPartition(request.partition().topic(), request.partition().partition(), member_.image()).status());
+  FLOTILLA_ASSIGN_OR_RETURN(const GroupId group, FindGroup(request.partition(), member_.image()));
+  partition::Partition* partition = member_.replicas.Find(group);
+  if (partition == nullptr) return Status(Reason::kNoLeader, "this node does not have the partition (any more)");
   const Offset before{static_cast<uint64_t>(request.before_offset())};
   if (request.validate_only()) {
-    if (Status status = partition->MayServe(); !status.ok()) return member_.board.Fail(id, status);
+    FLOTILLA_RETURN_IF_ERROR(partition->MayServe());
     if (before > partition->high_watermark()) {
-      return member_.board.Fail(id,
-                                Status(Reason::kOffsetOutOfRange, "the log ends at " + std::to_string(partition->high_watermark().value()) +
-                                                                      "; it cannot begin at " + std::to_string(before.value()))
-                                    .With("offset", before.value())
-                                    .With("log_start_offset", partition->log_start().value())
-                                    .With("high_watermark", partition->high_watermark().value()));
+      return Status(Reason::kOffsetOutOfRange, "the log ends at " + std::to_string(partition->high_watermark().value()) +
+                                                   "; it cannot begin at " + std::to_string(before.value()))
+          .With("offset", before.value())
+          .With("log_start_offset", partition->log_start().value())
+          .With("high_watermark", partition->high_watermark().value());
     }
-    if (Status status = partition::CheckTrimIsStable(before, partition->transactions()); !status.ok())
-      return member_.board.Fail(id, status);
+    FLOTILLA_RETURN_IF_ERROR(partition::CheckTrimIsStable(before, partition->transactions()));
     v1::TrimPartitionResponse response;
     response.set_log_start_offset(static_cast<int64_t>(std::max(before, partition->log_start()).value()));
     response.set_high_watermark(static_cast<int64_t>(partition->high_watermark().value()));
-    return member_.board.Answer(id, response);
+    return response;
   }
-  trims_.emplace(id, *group);
-  partition->Trim(before, id, *this);
+  trims_.try_emplace(call.id(), call, group);
+  partition->Trim(before, call.id(), *this);
+  return kDeferred;
 }
 
 void PartitionCalls::OnTrimmed(uint64_t token, const Status& status, Offset log_start_offset) {
   member_.executor.Post([this, token, status, log_start_offset] {
-    const auto at = trims_.find(token);
-    if (at == trims_.end()) return;
-    const GroupId group = at->second;
-    trims_.erase(at);
-    if (!status.ok()) return member_.board.Fail(token, status);
+    const auto trim = trims_.extract(token);
+    if (!trim) return;
+    const auto [call, group] = trim.mapped();
+    if (!status.ok()) return call.Fail(status);
     v1::TrimPartitionResponse response;
     response.set_log_start_offset(static_cast<int64_t>(log_start_offset.value()));
     if (const partition::Partition* partition = member_.replicas.Find(group)) {
       response.set_high_watermark(static_cast<int64_t>(partition->high_watermark().value()));
     }
-    member_.board.Answer(token, response);
+    call.RespondWith(response);
   });
 }
 
 // --- Quorums and leaders
 
-void PartitionCalls::Quorum(uint64_t id, const v1::GetQuorumRequest& request) {
-  const Result<GroupId> group =
-      request.has_partition() ? FindGroup(request.partition(), member_.image()) : Result<GroupId>(metadata::kMetadataGroup);
-  if (!group.ok()) return member_.board.Fail(id, group.status());
-  const std::optional<internal::v1::GroupDescription> described = DescribeGroup(member_, *group);
-  if (!described) return member_.board.Fail(id, Status(Reason::kNotLeader, "this node does not lead the group"));
-  member_.board.Answer(id, QuorumOf(*described, member_.self));
+Reply<v1::GetQuorumResponse> PartitionCalls::Quorum(PendingCall /*call*/, const v1::GetQuorumRequest& request) {
+  FLOTILLA_ASSIGN_OR_RETURN(const GroupId group, GroupOrMetadata(request, member_.image()));
+  const std::optional<internal::v1::GroupDescription> described = DescribeGroup(member_, group);
+  if (!described) return Status(Reason::kNotLeader, "this node does not lead the group");
+  return QuorumOf(*described, member_.self);
 }
 
-void PartitionCalls::TransferTo(uint64_t id, const v1::TransferLeadershipRequest& request) {
-  const Result<GroupId> group =
-      request.has_partition() ? FindGroup(request.partition(), member_.image()) : Result<GroupId>(metadata::kMetadataGroup);
-  if (!group.ok()) return member_.board.Fail(id, group.status());
-  const raft::RaftCore* core = member_.host.Find(*group);
+Reply<v1::TransferLeadershipResponse> PartitionCalls::TransferTo(PendingCall call, const v1::TransferLeadershipRequest& request) {
+  FLOTILLA_ASSIGN_OR_RETURN(const GroupId group, GroupOrMetadata(request, member_.image()));
+  const raft::RaftCore* core = member_.host.Find(group);
   if (core == nullptr || core->role() != raft::Role::kLeader) {
-    return member_.board.Fail(id, Status(Reason::kNotLeader, "this node does not lead the group"));
+    return Status(Reason::kNotLeader, "this node does not lead the group");
   }
   ReplicaId target = kNoReplica;
   if (request.to_node_id() != 0) {
@@ -284,61 +264,39 @@ void PartitionCalls::TransferTo(uint64_t id, const v1::TransferLeadershipRequest
       if (voter.node.value() == static_cast<uint64_t>(request.to_node_id())) target = voter;
     }
     if (!target.valid()) {
-      const bool known = member_.image().FindNode(NodeId{static_cast<uint64_t>(std::max(request.to_node_id(), 0))}) != nullptr;
-      const std::string text = "node " + std::to_string(request.to_node_id()) +
-                               (known ? " has no voting replica of it; choose one of its replicas" : " is not in the cluster");
-      return member_.board.Fail(id, known ? Status(Reason::kInvalidArgument, text).With("field", "to_node_id")
-                                          : Refuse(Refusal::kNodeNotFound, text).With("node_id", std::to_string(request.to_node_id())));
+      FLOTILLA_RETURN_IF_ERROR(FindNode(request.to_node_id(), member_.image()).status());
+      return WrongField("to_node_id",
+                        "node " + std::to_string(request.to_node_id()) + " has no voting replica of it; choose one of its replicas");
     }
   }
-  const Transfer transfer{.group = *group,
+  const Transfer transfer{.call = call,
+                          .group = group,
                           .target = target.node,
                           .from = core->term(),
-                          .until = std::min(member_.board.DeadlineOf(id), member_.time.In(kTransferTimeout))};
-  if (request.validate_only() || target.node == member_.self) {
-    v1::TransferLeadershipResponse response;
-    response.set_leader_node_id(static_cast<int32_t>(member_.self.value()));
-    response.set_leader_epoch(static_cast<int64_t>(core->term().value()));
-    return member_.board.Answer(id, response);
-  }
-  if (Status status = member_.host.TransferLeadership(*group, target); !status.ok()) return member_.board.Fail(id, status);
-  transfers_.emplace(id, transfer);
+                          .until = std::min(call.deadline(), member_.time.In(kTransferTimeout))};
+  if (request.validate_only() || target.node == member_.self) return TransferredTo({.node = member_.self, .epoch = core->term()});
+  FLOTILLA_RETURN_IF_ERROR(member_.host.TransferLeadership(group, target));
+  transfers_.push_back(transfer);
+  return kDeferred;
 }
 
 void PartitionCalls::OnLeader(GroupId group) {
-  for (auto at = transfers_.begin(); at != transfers_.end();) {
-    const auto [id, transfer] = *at;
-    const Leader leader = member_.leaders.Of(transfer.group);
-    if (transfer.group != group || leader.node.value() == 0 || leader.epoch <= transfer.from) {
-      ++at;
-      continue;
-    }
-    at = transfers_.erase(at);
-    EndTransfer(id, transfer);
-  }
-}
-
-void PartitionCalls::EndTransfer(uint64_t id, const Transfer& transfer) {
-  const Leader leader = member_.leaders.Of(transfer.group);
-  v1::TransferLeadershipResponse response;
-  response.set_leader_node_id(static_cast<int32_t>(leader.node.value()));
-  response.set_leader_epoch(static_cast<int64_t>(leader.epoch.value()));
-  member_.board.Answer(id, response);
+  const Leader leader = member_.leaders.Of(group);
+  transfers_.remove_if([&](const Transfer& transfer) {
+    if (transfer.group != group || leader.node.value() == 0 || leader.epoch <= transfer.from) return false;
+    transfer.call.RespondWith(TransferredTo(leader));
+    return true;
+  });
 }
 
 void PartitionCalls::Tick() {
-  for (auto at = transfers_.begin(); at != transfers_.end();) {
-    if (at->second.until > member_.time.now()) {
-      ++at;
-      continue;
-    }
-    const auto [id, transfer] = *at;
-    at = transfers_.erase(at);
-    member_.board.Fail(id,
-                       Status(Reason::kNotCaughtUp, "node " + std::to_string(transfer.target.value()) +
-                                                        " did not take over in time; it may be too far behind or down; nothing was lost")
-                           .With("node_id", transfer.target.value()));
-  }
+  transfers_.remove_if([this](const Transfer& transfer) {
+    if (transfer.until > member_.time.now()) return false;
+    const std::string message = "node " + std::to_string(transfer.target.value()) +
+                                " did not take over in time; it may be too far behind or down; nothing was lost";
+    transfer.call.Fail(Status(Reason::kNotCaughtUp, message).With("node_id", transfer.target.value()));
+    return true;
+  });
 }
 
 }  // namespace flotilla::broker

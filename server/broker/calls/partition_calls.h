@@ -2,7 +2,9 @@
 // leadership.
 #pragma once
 
+#include <list>
 #include <map>
+#include <utility>
 #include <vector>
 
 #include "flotilla/v1/admin.pb.h"
@@ -23,27 +25,27 @@ class PartitionCalls final : public CallService, private partition::TrimSink {
 
  private:
   struct Transfer {
+    PendingCall call;
     GroupId group;
     NodeId target;  // 0: anybody else
     Term from;
     raft::Tick until = 0;
   };
 
-  void List(uint64_t id, const v1::ListPartitionsRequest& request);
-  void AnswerWithOwners(uint64_t id, v1::ListPartitionsResponse response);
-  void DescribeProducers(uint64_t id, const v1::DescribeProducersRequest& request);
-  void Trim(uint64_t id, const v1::TrimPartitionRequest& request);
-  void Quorum(uint64_t id, const v1::GetQuorumRequest& request);
-  void TransferTo(uint64_t id, const v1::TransferLeadershipRequest& request);
-  void EndTransfer(uint64_t id, const Transfer& transfer);
+  Reply<v1::ListPartitionsResponse> List(PendingCall call, const v1::ListPartitionsRequest& request);
+  void AnswerWithOwners(PendingCall call, v1::ListPartitionsResponse response);
+  Reply<v1::DescribeProducersResponse> DescribeProducers(PendingCall call, const v1::DescribeProducersRequest& request);
+  Reply<v1::TrimPartitionResponse> Trim(PendingCall call, const v1::TrimPartitionRequest& request);
+  Reply<v1::GetQuorumResponse> Quorum(PendingCall call, const v1::GetQuorumRequest& request);
+  Reply<v1::TransferLeadershipResponse> TransferTo(PendingCall call, const v1::TransferLeadershipRequest& request);
   v1::PartitionDetails DetailsOf(const metadata::Topic& topic, const metadata::Partition& partition,
                                  const GroupDescriptions::Found& found) const;
   void OnTrimmed(uint64_t token, const Status& status, Offset log_start_offset) override;
 
   const MemberContext member_;
   GroupDescriptions& descriptions_;
-  std::map<uint64_t, GroupId> trims_;
-  std::map<uint64_t, Transfer> transfers_;
+  std::map<uint64_t, std::pair<PendingCall, GroupId>> trims_;  // by token
+  std::list<Transfer> transfers_;
 };
 
 }  // namespace flotilla::broker

@@ -9,7 +9,9 @@ namespace flotilla::broker {
 
 Uuid PreviewId() { return *Uuid::FromBytes(std::string(Uuid::kBytes, '\1')); }
 
-Result<metadata::Shared<metadata::Image>> ImageAfter(metadata::Request request, const metadata::Image& image, int64_t now_ms) {
+Result<metadata::Shared<metadata::Image>> ImageAfter(metadata::Request request, const MemberContext& member) {
+  const metadata::Image& image = member.image();
+  const int64_t now_ms = member.time.clock().WallMillis();
   std::visit(
       [](auto& change) {
         if constexpr (requires { change.tag; }) change.tag = {};

@@ -6,23 +6,22 @@
 
 #include "server/broker/limits.h"
 #include "server/broker/messages/describe.h"
+#include "server/errors/refusal.h"
 
 namespace flotilla::broker {
 namespace {
 
-constexpr std::string_view kInitProducer = "/flotilla.v1.ProduceService/InitProducer";
 constexpr std::string_view kDecideProducer = "/flotilla.internal.v1.MembershipService/DecideProducer";
 constexpr std::string_view kReserveProducerIds = "/flotilla.internal.v1.MembershipService/ReserveProducerIds";
 
 Status CheckNumbers(const v1::InitProducerRequest& request) {
   if (request.producer_id() < 0 || request.producer_epoch() < 0) {
-    return Status(Reason::kInvalidArgument, "producer_id " + std::to_string(request.producer_id()) + " and producer_epoch " +
-                                                std::to_string(request.producer_epoch()) + " must not be negative")
-        .With("field", request.producer_id() < 0 ? "producer_id" : "producer_epoch");
+    return WrongField(request.producer_id() < 0 ? "producer_id" : "producer_epoch",
+                      "producer_id " + std::to_string(request.producer_id()) + " and producer_epoch " +
+                          std::to_string(request.producer_epoch()) + " must not be negative");
   }
   if (request.producer_id() == 0 && request.producer_epoch() != 0) {
-    return Status(Reason::kInvalidArgument, "producer_epoch requires a producer_id; leave it out to create a new producer")
-        .With("field", "producer_epoch");
+    return InvalidField("producer_epoch", "requires a producer_id; leave it out to create a new producer");
   }
   return {};
 }
@@ -43,81 +42,70 @@ Status WhyNone(const Result<std::string>& answer) {
 }  // namespace
 
 ProducerCalls::ProducerCalls(const MemberContext& member, Decisions& decisions) : member_(member), decisions_(decisions) {
-  CallBoard& board = member_.board;
-  board.Register<v1::InitProducerRequest>(kInitProducer, {.serve = [this](uint64_t id, const auto& r) { Init(id, r); }});
-  board.Register<v1::InitProducerRequest>(
-      kDecideProducer, {.place = Place::kMetadataLeader, .serve = [this](uint64_t id, const auto& r) { Decide(id, r); }});
-  board.Register<internal::v1::ReserveProducerIdsRequest>(
-      kReserveProducerIds,
-      {.place = Place::kMetadataLeader, .serve = [this](uint64_t id, const auto& r) { Reserve(id, r); }, .repeatable = true});
+  member_.board.Register(this, &ProducerCalls::Init);
+  member_.board.Register(this, &ProducerCalls::Decide, {.name = kDecideProducer, .place = Place::kMetadataLeader});
+  member_.board.Register(this, &ProducerCalls::Reserve, {.name = kReserveProducerIds, .place = Place::kMetadataLeader, .repeatable = true});
 }
 
-void ProducerCalls::Init(uint64_t id, const v1::InitProducerRequest& request) {
-  if (Status status = CheckNumbers(request); !status.ok()) return member_.board.Fail(id, status);
+void ProducerCalls::Init(PendingCall call, const v1::InitProducerRequest& request) {
+  if (Status status = CheckNumbers(request); !status.ok()) return call.Fail(status);
   const bool remembered = request.producer_id() != 0 || !request.request_id().empty();
   if (!remembered) {
-    const auto wait = [this, id, request](const Status& synced) {
+    const auto wait = [this, call, request](const Status& synced) {
       const Status topic = request.has_topic() ? FindTopic(request.topic(), member_.image()).status() : Status();
-      if (!topic.ok()) return member_.board.Fail(id, MissingOrUnsure(topic, synced));
-      waiting_.emplace_back(id, request);
+      if (!topic.ok()) return call.Fail(MissingOrUnsure(topic, synced));
+      waiting_.emplace_back(call, request);
       GiveOut();
     };
     const bool unknown = request.has_topic() && !FindTopic(request.topic(), member_.image()).ok();
     // The topic may have been made through another node a moment ago.
     return unknown ? member_.board.SyncMetadata(wait) : wait({});
   }
-  const Caller* caller = member_.board.CallerOf(id);
+  const Caller* caller = call.caller();
   if (caller == nullptr) return;
   const Caller behalf = *caller;
-  member_.board.Begin(0, kDecideProducer, request.SerializeAsString(), behalf, [this, id](const Result<std::string>& answer) {
-    if (!answer.ok()) return member_.board.Fail(id, answer.status());
-    v1::InitProducerResponse response;
-    response.ParseFromString(*answer);
-    member_.board.Answer(id, response);
-  });
+  member_.board.Begin(0, kDecideProducer, request.SerializeAsString(), behalf,
+                      [call](Result<std::string> answer) { call.RespondBytes(std::move(answer)); });
 }
 
-void ProducerCalls::Decide(uint64_t id, const v1::InitProducerRequest& request) {
+Reply<v1::InitProducerResponse> ProducerCalls::Decide(PendingCall call, const v1::InitProducerRequest& request) {
   metadata::InitProducer init{.tag = {.request_id = request.request_id(), .validate_only = false}};
   if (request.producer_id() != 0) {
     init.existing = metadata::ProducerEpoch{static_cast<uint64_t>(request.producer_id()), static_cast<uint32_t>(request.producer_epoch())};
   }
   if (request.has_topic()) {
-    const Result<metadata::TopicSelector> selector = SelectorOf(request.topic());
-    if (!selector.ok()) return member_.board.Fail(id, selector.status());
-    init.topic = *selector;
+    FLOTILLA_ASSIGN_OR_RETURN(init.topic, SelectorOf(request.topic()));
   }
-  decisions_.Submit(init, [this, id](const metadata::Answer& answer) {
-    if (!answer.status.ok()) return member_.board.Fail(id, answer.status);
+  return decisions_.Serve(call, init, [](const metadata::Answer& answer) {
     v1::InitProducerResponse response;
     response.set_producer_id(static_cast<int64_t>(answer.outcome.producer_id));
     response.set_producer_epoch(static_cast<int32_t>(answer.outcome.producer_epoch));
     response.set_partition_count(static_cast<int32_t>(answer.outcome.partition_count));
-    member_.board.Answer(id, response);
+    return response;
   });
 }
 
-void ProducerCalls::Reserve(uint64_t id, const internal::v1::ReserveProducerIdsRequest& request) {
-  decisions_.Submit(metadata::ReserveProducerIds{.node = NodeId{request.node_id()}, .count = request.count()},
-                    [this, id](const metadata::Answer& answer) {
-                      if (!answer.status.ok()) return member_.board.Fail(id, answer.status);
-                      internal::v1::ReserveProducerIdsResponse response;
-                      response.set_first_producer_id(answer.outcome.producer_ids_first);
-                      response.set_count(answer.outcome.producer_ids_count);
-                      member_.board.Answer(id, response);
-                    });
+Reply<internal::v1::ReserveProducerIdsResponse> ProducerCalls::Reserve(PendingCall call,
+                                                                       const internal::v1::ReserveProducerIdsRequest& request) {
+  return decisions_.Serve(call, metadata::ReserveProducerIds{.node = NodeId{request.node_id()}, .count = request.count()},
+                          [](const metadata::Answer& answer) {
+                            internal::v1::ReserveProducerIdsResponse response;
+                            response.set_first_producer_id(answer.outcome.producer_ids_first);
+                            response.set_count(answer.outcome.producer_ids_count);
+                            return response;
+                          });
 }
 
 // Gives ids to those who wait, while there are any.
 void ProducerCalls::GiveOut() {
   while (!waiting_.empty()) {
-    const auto [id, request] = waiting_.front();
+    const auto [call, request] = waiting_.front();
     v1::InitProducerResponse response;
     if (request.has_topic()) {
       const Result<const metadata::Topic*> topic = FindTopic(request.topic(), member_.image());
       if (!topic.ok()) {
         waiting_.pop_front();
-        member_.board.Fail(id, topic.status());
+        call.Fail(topic.status());
         continue;
       }
       response.set_partition_count(static_cast<int32_t>((*topic)->partitions.size()));
@@ -126,7 +114,7 @@ void ProducerCalls::GiveOut() {
     response.set_producer_id(static_cast<int64_t>(next_++));
     --left_;
     waiting_.pop_front();
-    member_.board.Answer(id, response);
+    call.RespondWith(response);
   }
 }
 
@@ -142,7 +130,7 @@ void ProducerCalls::FillBlock() {
     internal::v1::ReserveProducerIdsResponse response;
     if (!answer.ok() || !response.ParseFromString(*answer)) {
       const Status status = WhyNone(answer);
-      for (const auto& entry : std::exchange(waiting_, {})) member_.board.Fail(entry.first, status);
+      for (const auto& entry : std::exchange(waiting_, {})) entry.first.Fail(status);
       return;
     }
     next_ = response.first_producer_id();

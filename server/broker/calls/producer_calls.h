@@ -18,9 +18,9 @@ class ProducerCalls final : public CallService {
 
  private:
   // By name: one call of a client is another one inside, with a place of its own.
-  void Init(uint64_t id, const v1::InitProducerRequest& request);
-  void Decide(uint64_t id, const v1::InitProducerRequest& request);
-  void Reserve(uint64_t id, const internal::v1::ReserveProducerIdsRequest& request);
+  void Init(PendingCall call, const v1::InitProducerRequest& request);
+  Reply<v1::InitProducerResponse> Decide(PendingCall call, const v1::InitProducerRequest& request);
+  Reply<internal::v1::ReserveProducerIdsResponse> Reserve(PendingCall call, const internal::v1::ReserveProducerIdsRequest& request);
   void FillBlock();
   void GiveOut();
 
@@ -29,7 +29,7 @@ class ProducerCalls final : public CallService {
   uint64_t next_ = 0;
   uint64_t left_ = 0;
   bool filling_ = false;
-  std::deque<std::pair<uint64_t, v1::InitProducerRequest>> waiting_;
+  std::deque<std::pair<PendingCall, v1::InitProducerRequest>> waiting_;
 };
 
 }  // namespace flotilla::broker

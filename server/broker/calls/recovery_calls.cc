@@ -13,6 +13,7 @@
 #include "server/broker/calls/preview.h"
 #include "server/broker/limits.h"
 #include "server/broker/messages/describe.h"
+#include "server/errors/refusal.h"
 
 namespace flotilla::broker {
 namespace {
@@ -39,11 +40,8 @@ v1::LeftReplica Describe(NodeId node, const internal::v1::StoredReplica& stored)
 }  // namespace
 
 RecoveryCalls::RecoveryCalls(const MemberContext& member, Decisions& decisions) : member_(member), decisions_(decisions) {
-  member_.board.Register<internal::v1::InspectReplicasRequest>(
-      kInspectReplicas, {.serve = [this](uint64_t id, const auto& r) { Inspect(id, r); }, .repeatable = true});
-  member_.board.Register<v1::UnsafeRecoverPartitionRequest>(
-      "/flotilla.v1.AdminService/UnsafeRecoverPartition",
-      {.place = Place::kMetadataLeader, .serve = [this](uint64_t id, const auto& r) { Recover(id, r); }});
+  member_.board.Register(this, &RecoveryCalls::Inspect, {.name = kInspectReplicas, .repeatable = true});
+  member_.board.Register(this, &RecoveryCalls::Recover, {.place = Place::kMetadataLeader});
 }
 
 // --- What is left
@@ -75,13 +73,14 @@ std::optional<internal::v1::StoredReplica> RecoveryCalls::StoredHere(GroupId gro
   return replica;
 }
 
-void RecoveryCalls::Inspect(uint64_t id, const internal::v1::InspectReplicasRequest& request) {
-  if (Status status = CheckGroupCount(request.groups_size()); !status.ok()) return member_.board.Fail(id, status);
+Reply<internal::v1::InspectReplicasResponse> RecoveryCalls::Inspect(PendingCall /*call*/,
+                                                                    const internal::v1::InspectReplicasRequest& request) {
+  FLOTILLA_RETURN_IF_ERROR(CheckGroupCount(request.groups_size()));
   internal::v1::InspectReplicasResponse response;
   for (const uint64_t group : request.groups()) {
     if (auto stored = StoredHere(GroupId{group})) *response.add_replicas() = *std::move(stored);
   }
-  member_.board.Answer(id, response);
+  return response;
 }
 
 void RecoveryCalls::Ask(const metadata::Partition& partition, std::function<void(Inspection)> then) {
@@ -123,52 +122,39 @@ void RecoveryCalls::OnAnswer(const std::shared_ptr<Question>& question, NodeId n
 
 // --- What goes on
 
-void RecoveryCalls::Recover(uint64_t id, const v1::UnsafeRecoverPartitionRequest& request) {
-  if (!request.has_partition()) {
-    return member_.board.Fail(id, Status(Reason::kInvalidArgument, "no partition is named; set partition").With("field", "partition"));
-  }
-  if (request.keep_node_id() < 0) {
-    return member_.board.Fail(id,
-                              Refuse(Refusal::kNodeNotFound, "node " + std::to_string(request.keep_node_id()) + " is not in the cluster")
-                                  .With("node_id", std::to_string(request.keep_node_id())));
-  }
+Reply<v1::UnsafeRecoverPartitionResponse> RecoveryCalls::Recover(PendingCall call, const v1::UnsafeRecoverPartitionRequest& request) {
+  FLOTILLA_RETURN_IF_ERROR(CheckHasPartition(request));
+  if (request.keep_node_id() < 0) return NoSuchNode(request.keep_node_id());
   if (request.begin_anew() && request.keep_node_id() != 0) {
-    return member_.board.Fail(
-        id, Status(Reason::kInvalidArgument, "begin_anew resets the partition and keeps no replica; leave out keep_node_id")
-                .With("field", "keep_node_id"));
+    return WrongField("keep_node_id", "begin_anew resets the partition and keeps no replica; leave out keep_node_id");
   }
   if (!request.accept_data_loss() && !request.validate_only()) {
-    return member_.board.Fail(
-        id, Status(Reason::kInvalidArgument,
-                   "acknowledged records may be lost, and transactions may lose their atomicity; check which records with "
-                   "validate_only, then set accept_data_loss")
-                .With("field", "accept_data_loss"));
+    return WrongField("accept_data_loss",
+                      "acknowledged records may be lost, and transactions may lose their atomicity; check which records with "
+                      "validate_only, then set accept_data_loss");
   }
-  const Result<metadata::TopicSelector> topic = SelectorOf(request.partition().topic());
-  if (!topic.ok()) return member_.board.Fail(id, topic.status());
-  const Result<GroupId> group = FindGroup(request.partition(), member_.image());
-  if (!group.ok()) return member_.board.Fail(id, group.status());
-  Ask(*member_.image().FindPartition(*group),
-      [this, id, request, topic = *topic](const Inspection& found) { Choose(id, request, topic, found); });
+  FLOTILLA_ASSIGN_OR_RETURN(const metadata::TopicSelector topic, SelectorOf(request.partition().topic()));
+  FLOTILLA_ASSIGN_OR_RETURN(const GroupId group, FindGroup(request.partition(), member_.image()));
+  Ask(*member_.image().FindPartition(group), [this, call, request, topic](const Inspection& found) {
+    if (const auto reply = Choose(call, request, topic, found)) call.RespondBytes(Encoded(*reply));
+  });
+  return kDeferred;
 }
 
-void RecoveryCalls::Choose(uint64_t id, const v1::UnsafeRecoverPartitionRequest& request, const metadata::TopicSelector& topic,
-                           const Inspection& found) {
+Reply<v1::UnsafeRecoverPartitionResponse> RecoveryCalls::Choose(PendingCall call, const v1::UnsafeRecoverPartitionRequest& request,
+                                                                const metadata::TopicSelector& topic, const Inspection& found) {
   // One of them may have a newer log, or make a majority.
   if (!found.silent.empty()) {
-    return member_.board.Fail(
-        id, Status(Reason::kNoLeader,
-                   "node " + NodesText(found.silent) + " is alive and did not report the state of its replica; retry, or stop the node"));
+    return Status(Reason::kNoLeader,
+                  "node " + NodesText(found.silent) + " is alive and did not report the state of its replica; retry, or stop the node");
   }
-  if (request.begin_anew()) return ResetPartition(id, request, topic, found);
+  if (request.begin_anew()) return ResetPartition(call, request, topic, found);
   std::vector<Left> left = found.left;
   std::sort(left.begin(), left.end(), [](const Left& a, const Left& b) {
     const auto rank = [](const Left& l) { return std::tuple(l.stored.fault().empty(), l.stored.last_term(), l.stored.last_index()); };
     return rank(a) != rank(b) ? rank(a) > rank(b) : a.id < b.id;
   });
-  metadata::ChooseSurvivor change{.topic = topic,
-                                  .partition = request.partition().partition(),
-                                  .tag = {.request_id = request.request_id(), .validate_only = request.validate_only()}};
+  metadata::ChooseSurvivor change{.topic = topic, .partition = request.partition().partition(), .tag = TagOf(request)};
   v1::UnsafeRecoverPartitionResponse response;
   std::vector<raft::ReplicaOnDisk> sound;
   for (const Left& one : left) {
@@ -189,52 +175,43 @@ void RecoveryCalls::Choose(uint64_t id, const v1::UnsafeRecoverPartitionRequest&
     change.committed = Offset{one.stored.high_watermark()};
   }
   const auto describe = [ref = request.partition()](const metadata::Image& image, v1::UnsafeRecoverPartitionResponse* out) {
-    const Result<GroupId> group = FindGroup(ref, image);
-    if (!group.ok()) return group.status();
-    *out->mutable_recovery() = DescribeSurvival(**image.survivals.Find(*group));
+    FLOTILLA_ASSIGN_OR_RETURN(const GroupId group, FindGroup(ref, image));
+    *out->mutable_recovery() = DescribeSurvival(**image.survivals.Find(group));
     return Status();
   };
   if (request.validate_only()) {
-    const Result<metadata::Shared<metadata::Image>> after = ImageAfter(change, member_.image(), member_.time.clock().WallMillis());
-    if (!after.ok()) return member_.board.Fail(id, after.status());
-    if (Status status = describe(**after, &response); !status.ok()) return member_.board.Fail(id, status);
-    return member_.board.Answer(id, response);
+    FLOTILLA_ASSIGN_OR_RETURN(const metadata::Shared<metadata::Image> after, ImageAfter(change, member_));
+    FLOTILLA_RETURN_IF_ERROR(describe(*after, &response));
+    return response;
   }
-  decisions_.Submit(change, [this, id, response, describe](const metadata::Answer& answer) mutable {
-    if (!answer.status.ok()) return member_.board.Fail(id, answer.status);
-    if (Status status = describe(member_.image(), &response); !status.ok()) return member_.board.Fail(id, status);
-    LOG(WARNING) << "a partition was recovered without its majority: " << response.recovery().ShortDebugString();
-    response.set_metadata_version(static_cast<int64_t>(answer.version.value()));
-    member_.board.Answer(id, response, answer.version);
-  });
+  return decisions_.Serve(
+      call, change, [this, response, describe](const metadata::Answer& /*answer*/) mutable -> Result<v1::UnsafeRecoverPartitionResponse> {
+        FLOTILLA_RETURN_IF_ERROR(describe(member_.image(), &response));
+        LOG(WARNING) << "a partition was recovered without its majority: " << response.recovery().ShortDebugString();
+        return response;
+      });
 }
 
-void RecoveryCalls::ResetPartition(uint64_t id, const v1::UnsafeRecoverPartitionRequest& request, const metadata::TopicSelector& topic,
-                                   const Inspection& found) {
-  metadata::ResetPartition change{.topic = topic,
-                                  .partition = request.partition().partition(),
-                                  .tag = {.request_id = request.request_id(), .validate_only = request.validate_only()}};
+Reply<v1::UnsafeRecoverPartitionResponse> RecoveryCalls::ResetPartition(PendingCall call, const v1::UnsafeRecoverPartitionRequest& request,
+                                                                        const metadata::TopicSelector& topic, const Inspection& found) {
+  metadata::ResetPartition change{.topic = topic, .partition = request.partition().partition(), .tag = TagOf(request)};
   v1::UnsafeRecoverPartitionResponse response;
   for (const Left& one : found.left) {
     *response.add_replicas() = Describe(one.id.node, one.stored);
     if (one.stored.fault().empty()) change.sound.push_back(one.id);
   }
-  const Result<GroupId> group = FindGroup(request.partition(), member_.image());
-  if (!group.ok()) return member_.board.Fail(id, group.status());
-  for (const ReplicaId& lost : member_.image().FindPartition(*group)->Existing()) {
+  FLOTILLA_ASSIGN_OR_RETURN(const GroupId group, FindGroup(request.partition(), member_.image()));
+  for (const ReplicaId& lost : member_.image().FindPartition(group)->Existing()) {
     response.mutable_recovery()->add_lost_node_ids(static_cast<int32_t>(lost.node.value()));
   }
   response.mutable_recovery()->set_time_ms(member_.time.clock().WallMillis());
   if (request.validate_only()) {
-    const Result<metadata::Shared<metadata::Image>> after = ImageAfter(change, member_.image(), member_.time.clock().WallMillis());
-    if (!after.ok()) return member_.board.Fail(id, after.status());
-    return member_.board.Answer(id, response);
+    FLOTILLA_RETURN_IF_ERROR(ImageAfter(change, member_).status());
+    return response;
   }
-  decisions_.Submit(change, [this, id, response](const metadata::Answer& answer) mutable {
-    if (!answer.status.ok()) return member_.board.Fail(id, answer.status);
+  return decisions_.Serve(call, change, [response](const metadata::Answer& /*answer*/) {
     LOG(WARNING) << "a partition was reset to empty: " << response.recovery().ShortDebugString();
-    response.set_metadata_version(static_cast<int64_t>(answer.version.value()));
-    member_.board.Answer(id, response, answer.version);
+    return response;
   });
 }
 

@@ -37,19 +37,20 @@ class RecoveryCalls final : public CallService {
     std::function<void(Inspection)> then;
   };
 
-  void Inspect(uint64_t id, const internal::v1::InspectReplicasRequest& request);
+  Reply<internal::v1::InspectReplicasResponse> Inspect(PendingCall call, const internal::v1::InspectReplicasRequest& request);
   // Nothing: this node has no replica of the group on its disk.
   std::optional<StoredReplica> StoredHere(GroupId group) const;
   // Asks the living nodes among those that shall have a replica. `then` once, perhaps before this returns.
   void Ask(const metadata::Partition& partition, std::function<void(Inspection)> then);
   void OnAnswer(const std::shared_ptr<Question>& question, NodeId node, const Result<std::string>& answer);
 
-  void Recover(uint64_t id, const v1::UnsafeRecoverPartitionRequest& request);
-  void Choose(uint64_t id, const v1::UnsafeRecoverPartitionRequest& request, const metadata::TopicSelector& topic, const Inspection& found);
+  Reply<v1::UnsafeRecoverPartitionResponse> Recover(PendingCall call, const v1::UnsafeRecoverPartitionRequest& request);
+  Reply<v1::UnsafeRecoverPartitionResponse> Choose(PendingCall call, const v1::UnsafeRecoverPartitionRequest& request,
+                                                   const metadata::TopicSelector& topic, const Inspection& found);
 
   // Where no copy is left.
-  void ResetPartition(uint64_t id, const v1::UnsafeRecoverPartitionRequest& request, const metadata::TopicSelector& topic,
-                      const Inspection& found);
+  Reply<v1::UnsafeRecoverPartitionResponse> ResetPartition(PendingCall call, const v1::UnsafeRecoverPartitionRequest& request,
+                                                           const metadata::TopicSelector& topic, const Inspection& found);
 
   const MemberContext member_;
   Decisions& decisions_;

@@ -1,13 +1,15 @@
 // AdminService: topics and their settings. What changes something is served by the metadata leader, what only looks by any node.
 #pragma once
 
-#include <map>
+#include <functional>
+#include <list>
 #include <optional>
 #include <string>
 #include <vector>
 
 #include "flotilla/v1/admin.pb.h"
 #include "server/broker/calls/group_descriptions.h"
+#include "server/broker/messages/paging.h"
 #include "server/broker/service/decisions.h"
 #include "server/broker/service/member_context.h"
 
@@ -24,35 +26,39 @@ class TopicCalls final : public CallService {
   // A topic that was made or grew, until all its partitions have leaders.
   struct Growing {
     Uuid topic;
-    LogIndex version;
     raft::Tick until = 0;
-    bool created = false;
+    std::function<void()> respond;
   };
 
-  void Create(uint64_t id, const v1::CreateTopicRequest& request);
-  void Get(uint64_t id, const v1::GetTopicRequest& request);
-  void List(uint64_t id, const v1::ListTopicsRequest& request);
-  void AnswerWithStats(uint64_t id, v1::ListTopicsResponse response);
-  void ListDeleted(uint64_t id, const v1::ListTopicsRequest& request);
-  void Delete(uint64_t id, const v1::DeleteTopicRequest& request);
-  void Undelete(uint64_t id, const v1::UndeleteTopicRequest& request);
-  void AddPartitions(uint64_t id, const v1::AddPartitionsRequest& request);
-  void SetMode(uint64_t id, const v1::SetTopicModeRequest& request);
-  void GetConfig(uint64_t id, const v1::GetConfigRequest& request);
-  void UpdateConfig(uint64_t id, const v1::UpdateConfigRequest& request);
+  Reply<v1::CreateTopicResponse> Create(PendingCall call, const v1::CreateTopicRequest& request);
+  Reply<v1::GetTopicResponse> Get(PendingCall call, const v1::GetTopicRequest& request);
+  Reply<v1::ListTopicsResponse> List(PendingCall call, const v1::ListTopicsRequest& request);
+  v1::ListTopicsResponse ListDeleted(PendingCall call, const v1::ListTopicsRequest& request, const Page& page);
+  Reply<v1::DeleteTopicResponse> Delete(PendingCall call, const v1::DeleteTopicRequest& request);
+  Reply<v1::UndeleteTopicResponse> Undelete(PendingCall call, const v1::UndeleteTopicRequest& request);
+  Reply<v1::AddPartitionsResponse> AddPartitions(PendingCall call, const v1::AddPartitionsRequest& request);
+  Reply<v1::SetTopicModeResponse> SetMode(PendingCall call, const v1::SetTopicModeRequest& request);
+  Reply<v1::SetReplicationFactorResponse> SetReplicationFactor(PendingCall call, const v1::SetReplicationFactorRequest& request);
+  Reply<v1::GetConfigResponse> GetConfig(PendingCall call, const v1::GetConfigRequest& request);
+  Reply<v1::UpdateConfigResponse> UpdateConfig(PendingCall call, const v1::UpdateConfigRequest& request);
 
   // What the topic would be; without an id.
-  Result<v1::Topic> Preview(const metadata::Request& request, const Uuid& topic) const;
-  void Grow(uint64_t id, const metadata::Answer& answer, bool created);
-  bool AnswerIfGrown(uint64_t id, const Growing& growing);
-  void AnswerConfig(uint64_t id, const v1::ConfigResource& resource, const metadata::Image& after, LogIndex version,
-                    const std::vector<std::string>& consequences);
+  template <typename Response>
+  Result<Response> Preview(const metadata::Request& request, const Uuid& topic) const;
+  template <typename Response>
+  Result<Response> Described(const metadata::Image& image, const Uuid& id) const;
+  // Makes the change, and responds when the topic can be used.
+  template <typename Response>
+  Reply<Response> Grow(PendingCall call, const metadata::Request& change);
+  template <typename Response>
+  void RespondGrown(PendingCall call, const metadata::Answer& answer) const;
+  bool RespondIfGrown(const Growing& growing) const;
   Result<std::optional<metadata::TopicSelector>> ResourceOf(const v1::ConfigResource& resource) const;
 
   const MemberContext member_;
   Decisions& decisions_;
   GroupDescriptions& descriptions_;
-  std::map<uint64_t, Growing> growing_;
+  std::list<Growing> growing_;
 };
 
 }  // namespace flotilla::broker

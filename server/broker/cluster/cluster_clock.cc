@@ -96,14 +96,13 @@ void ClusterClock::Judge(size_t nodes) {
 
 ClockWatch::ClockWatch(const MemberContext& member, ClusterClock& clock) : member_(member), clock_(clock) {
   // The broker answers clients itself, with the full information.
-  member_.board.Register<v1::GetServerInfoRequest>(kGetServerInfo, {.serve =
-                                                                        [this](uint64_t id, const auto&) {
-                                                                          v1::GetServerInfoResponse response;
-                                                                          response.set_node_id(static_cast<int32_t>(member_.self.value()));
-                                                                          response.set_time_ms(member_.time.clock().WallMillis());
-                                                                          member_.board.Answer(id, response);
-                                                                        },
-                                                                    .repeatable = true});
+  using InfoCall = Call<v1::GetServerInfoRequest, v1::GetServerInfoResponse>;
+  member_.board.RegisterCall<InfoCall>([this](const InfoCall& call) {
+    v1::GetServerInfoResponse response;
+    response.set_node_id(static_cast<int32_t>(member_.self.value()));
+    response.set_time_ms(member_.time.clock().WallMillis());
+    call.Respond(response);
+  });
 }
 
 void ClockWatch::Tick() {

@@ -8,14 +8,13 @@
 
 #include "server/broker/limits.h"
 #include "server/broker/replicas/log_sizes.h"
+#include "server/errors/refusal.h"
 #include "server/metadata/limits.h"
 
 namespace flotilla::broker {
 namespace {
 
-constexpr std::string_view kJoin = "/flotilla.internal.v1.MembershipService/Join";
 constexpr std::string_view kReport = "/flotilla.internal.v1.MembershipService/Report";
-constexpr std::string_view kSettleReplicas = "/flotilla.internal.v1.MembershipService/SettleReplicas";
 // Sizes of logs are told so often: 10 s of 50 ms.
 constexpr raft::Tick kSizesTicks = 200;
 // Leaders that are not known are asked for so often: 3 s.
@@ -55,9 +54,7 @@ internal::v1::NodeIdentity IdentityOf(const metadata::NodeDescription& descripti
 
 Result<metadata::NodeDescription> DescriptionOf(const internal::v1::NodeIdentity& identity) {
   const std::optional<Uuid> uuid = Uuid::FromBytes(identity.node_uuid());
-  if (!uuid)
-    return Status(Reason::kInvalidArgument, "node_uuid has " + std::to_string(identity.node_uuid().size()) + " bytes, not 16")
-        .With("field", "node_uuid");
+  if (!uuid) return InvalidField("node_uuid", "has " + std::to_string(identity.node_uuid().size()) + " bytes, not 16");
   metadata::NodeDescription description;
   description.uuid = *uuid;
   description.name = identity.node_name();
@@ -71,41 +68,33 @@ Result<metadata::NodeDescription> DescriptionOf(const internal::v1::NodeIdentity
 
 MembershipCalls::MembershipCalls(const MemberContext& member, Decisions& decisions, LogSizes& sizes, OwnReport own)
     : member_(member), decisions_(decisions), sizes_(sizes), own_(std::move(own)) {
-  member_.board.Register<internal::v1::JoinRequest>(
-      kJoin, {.place = Place::kMetadataLeader, .serve = [this](uint64_t id, const auto& r) { Join(id, r); }, .repeatable = true});
-  member_.board.Register<internal::v1::ReportRequest>(kReport,
-                                                      {.serve = [this](uint64_t id, const auto& r) { Report(id, r); }, .repeatable = true});
-  member_.board.Register<internal::v1::SettleReplicasRequest>(
-      kSettleReplicas,
-      {.place = Place::kMetadataLeader, .serve = [this](uint64_t id, const auto& r) { Settle(id, r); }, .repeatable = true});
+  member_.board.Register(this, &MembershipCalls::Join, {.place = Place::kMetadataLeader, .repeatable = true});
+  member_.board.Register(this, &MembershipCalls::Report, {.name = kReport, .repeatable = true});
+  member_.board.Register(this, &MembershipCalls::Settle, {.place = Place::kMetadataLeader, .repeatable = true});
 }
 
 // --- At the metadata leader
 
-void MembershipCalls::Join(uint64_t id, const internal::v1::JoinRequest& request) {
+Reply<internal::v1::JoinResponse> MembershipCalls::Join(PendingCall call, const internal::v1::JoinRequest& request) {
   const std::string ours = own_.identity().cluster_name();
   if (request.node().cluster_name() != ours) {
-    return member_.board.Fail(
-        id, Refuse(Refusal::kClusterMismatch, "this cluster's name is " + Quoted(ours) + ", the cluster.name of the node at " +
-                                                  request.node().peer_address() + " is " + Quoted(request.node().cluster_name()) +
-                                                  "; correct its cluster.name or its cluster.seeds")
-                .With("ours", ours)
-                .With("theirs", request.node().cluster_name()));
+    return Refuse(Refusal::kClusterMismatch, "this cluster's name is " + Quoted(ours) + ", the cluster.name of the node at " +
+                                                 request.node().peer_address() + " is " + Quoted(request.node().cluster_name()) +
+                                                 "; correct its cluster.name or its cluster.seeds")
+        .With("ours", ours)
+        .With("theirs", request.node().cluster_name());
   }
-  const Result<metadata::NodeDescription> description = DescriptionOf(request.node());
-  if (!description.ok()) return member_.board.Fail(id, description.status());
+  FLOTILLA_ASSIGN_OR_RETURN(const metadata::NodeDescription description, DescriptionOf(request.node()));
   const metadata::RegisterNode node{
       .cluster = UuidOf(request.node().cluster_id()),
       .claimed = NodeId{request.node().node_id()},
-      .description = *description,
+      .description = description,
       .by_itself = request.node().node_id() == member_.self.value() && request.node().peer_address() == own_.identity().peer_address()};
-  decisions_.Submit(node, [this, id](const metadata::Answer& answer) {
-    if (!answer.status.ok()) return member_.board.Fail(id, answer.status);
+  return decisions_.Serve(call, node, [this](const metadata::Answer& answer) {
     const metadata::Image& image = member_.image();
     internal::v1::JoinResponse response;
     response.set_cluster_id(std::string(image.cluster->id.bytes()));
     response.set_node_id(answer.outcome.node.value());
-    response.set_metadata_version(answer.version.value());
     response.set_controller_node_id(member_.self.value());
     image.nodes.ForEach([&response](NodeId node_id, const metadata::Shared<metadata::Node>& member) {
       internal::v1::FoundingMember& out = *response.add_metadata_members();
@@ -115,11 +104,11 @@ void MembershipCalls::Join(uint64_t id, const internal::v1::JoinRequest& request
       out.set_client_address(member->description.client_address);
       out.set_node_name(member->description.name);
     });
-    member_.board.Answer(id, response, answer.version);
+    return response;
   });
 }
 
-void MembershipCalls::Report(uint64_t id, const internal::v1::ReportRequest& request) {
+Reply<internal::v1::ReportResponse> MembershipCalls::Report(PendingCall /*call*/, const internal::v1::ReportRequest& request) {
   metadata::NodeReport report;
   const internal::v1::NodeIdentity& node = request.node();
   report.identity = {.cluster = UuidOf(node.cluster_id()),
@@ -144,11 +133,10 @@ void MembershipCalls::Report(uint64_t id, const internal::v1::ReportRequest& req
   if (const std::string warning = ClockWarning(request.time_ms(), member_.time.clock().WallMillis()); !warning.empty()) {
     report.warnings.push_back(warning);
   }
-  if (Status status = member_.controller.Report(report); !status.ok()) return member_.board.Fail(id, status);
+  FLOTILLA_RETURN_IF_ERROR(member_.controller.Report(report));
   // The node may have applied a change before we have, and counts as told what is answered with OK: it has to say it again.
   if (!TakeLeaders(request.leaders())) {
-    return member_.board.Fail(
-        id, Status(Reason::kNoLeader, "this node leads the metadata and has not applied all of what the report is about; report again"));
+    return Status(Reason::kNoLeader, "this node leads the metadata and has not applied all of what the report is about; report again");
   }
   internal::v1::ReportResponse response;
   response.set_term(member_.leaders.Of(metadata::kMetadataGroup).epoch.value());
@@ -166,19 +154,19 @@ void MembershipCalls::Report(uint64_t id, const internal::v1::ReportRequest& req
     out.set_term(leader.epoch.value());
     return true;
   });
-  member_.board.Answer(id, response);
+  return response;
 }
 
-void MembershipCalls::Settle(uint64_t id, const internal::v1::SettleReplicasRequest& request) {
+void MembershipCalls::Settle(PendingCall call, const internal::v1::SettleReplicasRequest& request) {
   metadata::SettleReplicas settled{.group = GroupId{request.group()}, .placement_epoch = request.placement_epoch(), .voters = {}};
   for (const internal::v1::SettledReplica& voter : request.voters()) {
     settled.voters.push_back({.node = NodeId{voter.node_id()}, .incarnation = voter.incarnation()});
   }
-  decisions_.Submit(settled, [this, id](const metadata::Answer& answer) {
-    if (!answer.status.ok()) return member_.board.Fail(id, answer.status);
+  decisions_.Submit(settled, [call](const metadata::Answer& answer) {
+    if (!answer.status.ok()) return call.Fail(answer.status);
     internal::v1::SettleReplicasResponse response;
     if (!answer.outcome.repeated) response.set_metadata_version(answer.version.value());
-    member_.board.Answer(id, response, answer.version);
+    call.RespondBytes(response.SerializeAsString(), answer.version);
   });
 }
 

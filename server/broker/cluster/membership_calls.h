@@ -36,9 +36,9 @@ class MembershipCalls final : public CallService, public ReplicaListener {
   void SetStopping() { stopping_ = true; }
 
  private:
-  void Join(uint64_t id, const internal::v1::JoinRequest& request);
-  void Report(uint64_t id, const internal::v1::ReportRequest& request);
-  void Settle(uint64_t id, const internal::v1::SettleReplicasRequest& request);
+  Reply<internal::v1::JoinResponse> Join(PendingCall call, const internal::v1::JoinRequest& request);
+  Reply<internal::v1::ReportResponse> Report(PendingCall call, const internal::v1::ReportRequest& request);
+  void Settle(PendingCall call, const internal::v1::SettleReplicasRequest& request);
   void ForgetDeadLeaders();
   void LookForLeaders();
   void SendReport();

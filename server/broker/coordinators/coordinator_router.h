@@ -86,7 +86,7 @@ class CoordinatorRouter {
   // Registers a method for clients that the called node serves itself.
   template <typename Handle>
   void RegisterLocal(std::string_view name, std::function<void(const Handle&)> serve) {
-    board_.RegisterCall<Handle>(std::string(service_.client_prefix).append(name), std::move(serve));
+    board_.RegisterCall<Handle>(std::move(serve), {.name = std::string(service_.client_prefix).append(name)});
   }
 
   // Validates and sends the request of a pending call, and responds to the call with the result.
@@ -181,7 +181,7 @@ void CoordinatorRouter::RegisterInternal(std::string_view name, Route<Handle> ro
     if (HasLevel(needed)) return handler(call);
     RecheckLevel(needed, method.name, [&handler, call](const Status& level) { level.ok() ? handler(call) : call.Fail(level); });
   };
-  board_.RegisterCall<Handle>(method.peer_method, serve, {.place = Place::kGroupLeader, .group = std::move(route.group)});
+  board_.RegisterCall<Handle>(serve, {.name = method.peer_method, .place = Place::kGroupLeader, .group = std::move(route.group)});
 }
 
 template <typename Handle, typename OwnRequest, typename Merge>

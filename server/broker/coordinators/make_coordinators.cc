@@ -8,26 +8,20 @@
 #include "server/metadata/topics.h"
 
 namespace flotilla::broker {
-namespace {
 
-void MakeCoordinators(CallBoard& board, Decisions& decisions, const metadata::MetadataMachine& machine, uint64_t call) {
+void RegisterMakeCoordinators(CallBoard& board, Decisions& decisions, const metadata::MetadataMachine& machine) {
   const metadata::CreateTopic topic{.topic = {.topic_namespace = "", .name = std::string(metadata::kCoordinatorsTopic), .id = {}},
                                     .partition_count = metadata::kCoordinatorPartitions,
                                     .configs = {{"record_bytes_max", std::to_string(groups::limits::kRecordBytesMax)}},
                                     .system = true};
-  decisions.Submit(topic, [&board, &machine, call](const metadata::Answer& answer) {
-    if (!answer.status.ok() && RefusalOf(answer.status) != Refusal::kTopicExists) return board.Fail(call, answer.status);
-    board.Answer(call, internal::v1::MakeCoordinatorsResponse(), machine.image()->version);
-  });
-}
-
-}  // namespace
-
-void RegisterMakeCoordinators(CallBoard& board, Decisions& decisions, const metadata::MetadataMachine& machine) {
-  board.Register<internal::v1::MakeCoordinatorsRequest>(
-      kMakeCoordinators, {.place = Place::kMetadataLeader,
-                          .serve = [&](uint64_t call, const auto&) { MakeCoordinators(board, decisions, machine, call); },
-                          .repeatable = true});
+  using MakeCall = Call<internal::v1::MakeCoordinatorsRequest, internal::v1::MakeCoordinatorsResponse>;
+  const auto make = [&decisions, &machine, topic](const MakeCall& call) {
+    decisions.Submit(topic, [&machine, call](const metadata::Answer& answer) {
+      if (!answer.status.ok() && RefusalOf(answer.status) != Refusal::kTopicExists) return call.Fail(answer.status);
+      call.RespondBytes(std::string(), machine.image()->version);
+    });
+  };
+  board.RegisterCall<MakeCall>(make, {.name = kMakeCoordinators, .place = Place::kMetadataLeader, .repeatable = true});
 }
 
 }  // namespace flotilla::broker

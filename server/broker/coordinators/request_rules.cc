@@ -8,15 +8,8 @@
 #include "server/metadata/topic_rules.h"
 
 namespace flotilla::broker {
-Status WrongField(const char* field, std::string message) {
-  return Status(Reason::kInvalidArgument, std::move(message)).With("field", field);
-}
-
 Status FieldOverLimit(const char* field, int64_t value, int64_t limit) {
-  return Status(Reason::kLimitExceeded, std::string(field) + " is " + std::to_string(value) + "; the limit is " + std::to_string(limit))
-      .With("field", field)
-      .With("limit", std::to_string(limit))
-      .With("value", std::to_string(value));
+  return OverLimit(field, std::string(field) + " is " + std::to_string(value) + "; the limit is " + std::to_string(limit), value, limit);
 }
 
 Status CheckAtMost(const char* field, size_t value, size_t limit) {
@@ -24,7 +17,7 @@ Status CheckAtMost(const char* field, size_t value, size_t limit) {
 }
 
 Status CheckNotNegative(const char* field, int32_t value) {
-  return value >= 0 ? Status() : WrongField(field, std::string(field) + " " + std::to_string(value) + " is negative");
+  return value >= 0 ? Status() : InvalidField(field, std::to_string(value) + " is negative");
 }
 
 Status CheckSubscribedName(std::string_view name) {
@@ -48,7 +41,7 @@ Status CheckTopicList(const google::protobuf::RepeatedPtrField<std::string>& top
 
 Status CheckGroupStart(const v1::StartPosition& start, const char* field) {
   if (start.position_case() != v1::StartPosition::kOffset) return {};
-  return WrongField(field, std::string(field) + " is an offset, which applies to one partition only; use earliest, latest or a timestamp");
+  return InvalidField(field, "is an offset, which applies to one partition only; use earliest, latest or a timestamp");
 }
 
 std::string AddressText(const Caller* caller) {

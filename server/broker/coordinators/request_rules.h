@@ -8,6 +8,7 @@
 
 #include "flotilla/v1/common.pb.h"
 #include "server/broker/caller.h"
+#include "server/errors/refusal.h"
 #include "server/metadata/image.h"
 #include "storage/base/clock.h"
 #include "storage/base/status.h"
@@ -15,7 +16,6 @@
 namespace flotilla::broker {
 
 // INVALID_ARGUMENT, LIMIT_EXCEEDED.
-Status WrongField(const char* field, std::string message);
 Status FieldOverLimit(const char* field, int64_t value, int64_t limit);
 Status CheckAtMost(const char* field, size_t value, size_t limit);
 Status CheckNotNegative(const char* field, int32_t value);

@@ -12,6 +12,7 @@
 #include "server/broker/limits.h"
 #include "server/broker/routing/retry.h"
 #include "server/errors/error_codec.h"
+#include "server/errors/refusal.h"
 #include "server/metadata/transactional_topics.h"
 
 namespace flotilla::broker {
@@ -38,11 +39,10 @@ RawBatch RawBatchOf(const internal::v1::RawRecordBatch& batch) {
 RawItem RawItemOf(const internal::v1::RawProduceItem& item) {
   RawItem raw;
   if (item.batch().producer_id() != 0) {
-    raw.refusal = Status(Reason::kInvalidArgument, "a batch of a Commit has a producer_id; leave it out, the Commit itself is deduplicated")
-                      .With("field", "batch.producer_id");
+    raw.refusal = WrongField("batch.producer_id", "a batch of a Commit has a producer_id; leave it out, the Commit itself is deduplicated");
   }
   if (item.has_copy()) {
-    raw.refusal = Status(Reason::kInvalidArgument, "an item of a Commit has copy; send it with Produce").With("field", "copy");
+    raw.refusal = WrongField("copy", "an item of a Commit has copy; send it with Produce");
   }
   RefuseUnknownFields(item, Unskippable::kCondition, "ProduceItem", &raw.refusal);
   RefuseUnknownFields(item.batch(), Unskippable::kBatchAttribute, "RecordBatch", &raw.refusal);
@@ -69,23 +69,19 @@ Status CheckCommitItemCount(const internal::v1::RawCommitRequest& request) {
   size_t items = 0;
   for (const internal::v1::RawProduceRequest& write : request.writes()) items += static_cast<size_t>(std::max(write.items_size(), 1));
   if (items <= limits::kRequestItemsMax) return {};
-  return Status(Reason::kLimitExceeded, "the writes have " + std::to_string(items) + " items; the limit is " +
-                                            std::to_string(limits::kRequestItemsMax) + ", put more records into each batch")
-      .With("field", "writes")
-      .With("limit", limits::kRequestItemsMax)
-      .With("value", items);
+  return OverLimit("writes",
+                   "the writes have " + std::to_string(items) + " items; the limit is " + std::to_string(limits::kRequestItemsMax) +
+                       ", put more records into each batch",
+                   items, limits::kRequestItemsMax);
 }
 
 Result<ProduceCommand> SplitWrite(const internal::v1::RawProduceRequest& write, const metadata::Image& image, ProduceSplitter& splitter) {
   if (write.transaction_id() != 0) {
-    return Status(Reason::kInvalidArgument, "a write of a Commit has a transaction_id; leave it out, the Commit is its own transaction")
-        .With("field", "transaction_id");
+    return WrongField("transaction_id", "a write of a Commit has a transaction_id; leave it out, the Commit is its own transaction");
   }
   Result<ProduceCommand> command = splitter.Split(RawProduceOf(write), image);
   if (!command.ok()) return command;
-  if (command->acks != partition::Acks::kQuorum) {
-    return Status(Reason::kInvalidArgument, "a write of a Commit needs acks QUORUM; leave acks out").With("field", "acks");
-  }
+  if (command->acks != partition::Acks::kQuorum) return WrongField("acks", "a write of a Commit needs acks QUORUM; leave acks out");
   FLOTILLA_RETURN_IF_ERROR(metadata::CheckAcceptsTransactions(*image.FindTopic(command->topic_id)));
   for (size_t item = 0; item < command->items.size(); ++item) {
     const Status& refusal = command->items[item].refusal;

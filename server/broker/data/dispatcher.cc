@@ -2,12 +2,12 @@
 
 #include <glog/logging.h>
 
-#include <charconv>
 #include <string>
 #include <vector>
 
 #include "server/broker/limits.h"
 #include "server/errors/refusal.h"
+#include "storage/base/text.h"
 
 namespace flotilla::broker {
 namespace {
@@ -16,12 +16,7 @@ namespace {
 constexpr raft::Tick kGraceTicks = 20;
 constexpr raft::Tick kLookTicks = 10;
 
-uint64_t NumberOf(const Status& status, std::string_view key) {
-  const std::optional<std::string> text = status.Detail(key);
-  uint64_t number = 0;
-  if (text) std::from_chars(text->data(), text->data() + text->size(), number);
-  return number;
-}
+uint64_t NumberOf(const Status& status, std::string_view key) { return ParseNumber<uint64_t>(status.Detail(key).value_or("")).value_or(0); }
 
 // Who leads, as a replica that does not says it; nobody: it hears of nobody.
 Leader LeaderIn(const Status& refusal) {

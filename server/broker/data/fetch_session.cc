@@ -7,25 +7,22 @@
 #include "server/broker/limits.h"
 #include "server/broker/messages/describe.h"
 #include "server/broker/routing/call_board.h"
+#include "server/errors/refusal.h"
 
 namespace flotilla::broker {
 namespace {
 
 Status Negative(std::string_view field, int64_t value) {
-  return Status(Reason::kInvalidArgument,
-                std::string(field) + " " + std::to_string(value) + " is negative; offsets, times and counts begin at 0")
-      .With("field", std::string(field));
+  return InvalidField(field, std::to_string(value) + " is negative; offsets, times and counts begin at 0");
 }
 
 Status CheckRequest(const v1::FetchRequest& request) {
   const auto parts = static_cast<size_t>(request.partitions_size());
-  if (parts == 0) return Status(Reason::kInvalidArgument, "no partitions to fetch; name at least one").With("field", "partitions");
+  if (parts == 0) return WrongField("partitions", "no partitions to fetch; name at least one");
   if (parts > limits::kRequestItemsMax) {
-    return Status(Reason::kLimitExceeded,
-                  std::to_string(parts) + " partitions; the limit is " + std::to_string(limits::kRequestItemsMax) + " in one fetch")
-        .With("field", "partitions")
-        .With("limit", limits::kRequestItemsMax)
-        .With("value", parts);
+    return OverLimit("partitions",
+                     std::to_string(parts) + " partitions; the limit is " + std::to_string(limits::kRequestItemsMax) + " in one fetch",
+                     parts, limits::kRequestItemsMax);
   }
   for (const auto& [name, value] :
        {std::pair{"min_bytes", request.min_bytes()}, std::pair{"max_bytes", request.max_bytes()},
@@ -61,10 +58,7 @@ Result<IsolationLevel> IsolationOf(v1::IsolationLevel level) {
     case v1::ISOLATION_LEVEL_UNSPECIFIED:
     case v1::ISOLATION_LEVEL_READ_COMMITTED: return IsolationLevel::kReadCommitted;
     case v1::ISOLATION_LEVEL_READ_UNCOMMITTED: return IsolationLevel::kReadUncommitted;
-    default:
-      return Status(Reason::kInvalidArgument,
-                    "isolation_level " + std::to_string(level) + " is not known; use READ_COMMITTED or READ_UNCOMMITTED")
-          .With("field", "isolation_level");
+    default: return InvalidField("isolation_level", std::to_string(level) + " is not known; use READ_COMMITTED or READ_UNCOMMITTED");
   }
 }
 

@@ -88,7 +88,6 @@ class Fetches final : private ReadSink {
   void TakeProof(Part* part, const ReadAnswer& answer);
   void PostFinish(uint64_t ticket, Fetch* fetch);
   void Finish(uint64_t ticket);
-  void StopReads(Fetch* fetch);
 
   void OnRead(uint64_t token, ReadAnswer answer) override;
 

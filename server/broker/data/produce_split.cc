@@ -25,11 +25,7 @@ namespace {
 using partition::PreparedBatch;
 using partition::RecordBuffer;
 
-Status Invalid(const char* field, std::string text) { return Status(Reason::kInvalidArgument, std::move(text)).With("field", field); }
-
-Status Negative(const char* field, int64_t value) {
-  return Invalid(field, std::string(field) + " is " + std::to_string(value) + "; it is 0 or more");
-}
+Status Negative(const char* field, int64_t value) { return InvalidField(field, "is " + std::to_string(value) + "; it is 0 or more"); }
 
 Result<partition::Acks> AcksOf(int32_t number) {
   switch (number) {
@@ -37,7 +33,7 @@ Result<partition::Acks> AcksOf(int32_t number) {
     case v1::ACKS_QUORUM: return partition::Acks::kQuorum;
     case v1::ACKS_LEADER: return partition::Acks::kLeader;
     case v1::ACKS_NONE: return partition::Acks::kNone;
-    default: return Invalid("acks", "acks " + std::to_string(number) + " are not known; use QUORUM, LEADER or NONE");
+    default: return WrongField("acks", "acks " + std::to_string(number) + " are not known; use QUORUM, LEADER or NONE");
   }
 }
 
@@ -45,7 +41,7 @@ Result<const metadata::Topic*> FindTopic(const RawTopic& raw, const metadata::Im
   metadata::TopicSelector selector{.topic_namespace = raw.topic_namespace, .name = raw.name, .id = {}};
   if (!raw.topic_id.empty()) {
     const std::optional<Uuid> id = Uuid::FromText(raw.topic_id);
-    if (!id) return Invalid("topic.topic_id", "topic id " + Quoted(raw.topic_id) + " is not a UUID; copy it from GetTopic");
+    if (!id) return WrongField("topic.topic_id", "topic id " + Quoted(raw.topic_id) + " is not a UUID; copy it from GetTopic");
     selector.id = *id;
   }
   return metadata::SelectTopic(selector, image);
@@ -55,14 +51,14 @@ Result<const metadata::Topic*> FindTopic(const RawTopic& raw, const metadata::Im
 Result<int32_t> SpreadOver(int32_t asked, const metadata::Topic& topic) {
   const auto there = static_cast<int32_t>(topic.partitions.size());
   if (asked >= 0 && asked <= there) return asked == 0 ? there : asked;
-  return Invalid("partition_count", "partition_count is " + std::to_string(asked) + "; topic " + Quoted(topic.name) + " has " +
-                                        std::to_string(there) + " partitions, use 1 to " + std::to_string(there));
+  return WrongField("partition_count", "partition_count is " + std::to_string(asked) + "; topic " + Quoted(topic.name) + " has " +
+                                           std::to_string(there) + " partitions, use 1 to " + std::to_string(there));
 }
 
 Status CheckTransaction(int64_t id, partition::Acks acks, const metadata::Topic& topic, const metadata::Image& image) {
   if (id < 0) return Negative("transaction_id", id);
   FLOTILLA_RETURN_IF_ERROR(metadata::CheckLevel("transaction_id", feature::kTransactions.level, image));
-  if (acks != partition::Acks::kQuorum) return Invalid("acks", "a write in a transaction needs acks QUORUM; leave acks out");
+  if (acks != partition::Acks::kQuorum) return WrongField("acks", "a write in a transaction needs acks QUORUM; leave acks out");
   return metadata::CheckAcceptsTransactions(topic);
 }
 
@@ -76,11 +72,11 @@ Status CheckNumbers(const RawItem& item) {
   if (batch.base_sequence < 0) return Negative("batch.base_sequence", batch.base_sequence);
   if (item.expected_next_offset.value_or(0) < 0) return Negative("expected_next_offset", *item.expected_next_offset);
   if (item.expected_next_offset && !item.partition) {
-    return Invalid("expected_next_offset", "expected_next_offset without a partition; offsets are per partition, so set the partition");
+    return WrongField("expected_next_offset", "expected_next_offset without a partition; offsets are per partition, so set the partition");
   }
   if (item.expected_key_offset.value_or(0) < 0) return Negative("expected_key_offset", *item.expected_key_offset);
   if (item.expected_key_offset && item.expected_key_absent) {
-    return Invalid("expected_key_absent", "expected_key_offset and expected_key_absent; they exclude each other, set only one");
+    return WrongField("expected_key_absent", "expected_key_offset and expected_key_absent; they exclude each other, set only one");
   }
   return {};
 }
@@ -100,11 +96,11 @@ Status CheckWrappingSequence(const RawItem& item, const metadata::Image& image) 
   if (!batch.sequence_wraps) return {};
   FLOTILLA_RETURN_IF_ERROR(metadata::CheckLevel("sequence_wraps", feature::kWrappingSequences.level, image));
   if (batch.producer_id == 0 || !item.partition) {
-    return Invalid("batch.sequence_wraps", "sequence_wraps needs a producer_id and a partition; set both, or leave it out");
+    return WrongField("batch.sequence_wraps", "sequence_wraps needs a producer_id and a partition; set both, or leave it out");
   }
   if (static_cast<uint64_t>(batch.base_sequence) < partition::limits::kSequenceWrap) return {};
-  return Invalid("batch.base_sequence", "base_sequence is " + std::to_string(batch.base_sequence) + "; with sequence_wraps it is 0 to " +
-                                            std::to_string(partition::limits::kSequenceWrap - 1));
+  return WrongField("batch.base_sequence", "base_sequence is " + std::to_string(batch.base_sequence) + "; with sequence_wraps it is 0 to " +
+                                               std::to_string(partition::limits::kSequenceWrap - 1));
 }
 
 Result<partition::Codec> CodecOfContent(const RawBatch& batch) {
@@ -178,7 +174,7 @@ Status CheckKeys(const PreparedBatch& batch, int32_t partition, const metadata::
     const std::optional<std::string_view>& key = walk.record().key;
     const std::string which = "record " + std::to_string(number);
     if (!key) {
-      return Invalid("batch.records", which + " has no key; topic " + Quoted(topic.name) + " is compacted, so every record needs a key")
+      return WrongField("batch.records", which + " has no key; topic " + Quoted(topic.name) + " is compacted, so every record needs a key")
           .With("record", number);
     }
     if (key->size() > partition::limits::kKeyBytesMax) {
@@ -192,9 +188,9 @@ Status CheckKeys(const PreparedBatch& batch, int32_t partition, const metadata::
     if (free_placement) continue;
     const int32_t its = PartitionForKey(*key, partitions);
     if (its == partition) continue;
-    return Invalid("partition", "the key of " + which + " belongs into partition " + std::to_string(its) + " of topic " +
-                                    Quoted(topic.name) + ", not " + std::to_string(partition) +
-                                    "; leave the partition out, choose it by the key as others do, or set key_placement=free")
+    return WrongField("partition", "the key of " + which + " belongs into partition " + std::to_string(its) + " of topic " +
+                                       Quoted(topic.name) + ", not " + std::to_string(partition) +
+                                       "; leave the partition out, choose it by the key as others do, or set key_placement=free")
         .With("record", number);
   }
   return {};
@@ -208,8 +204,8 @@ std::optional<partition::KeyCondition> KeyConditionOf(const RawItem& item) {
 
 Status CheckKeyCondition(const RawItem& item, uint32_t records, const metadata::Topic& topic) {
   if (records != 1) {
-    return Invalid("batch.records", "a condition on a key with " + std::to_string(records) +
-                                        " records; it applies to a single record, so send the others as separate items");
+    return WrongField("batch.records", "a condition on a key with " + std::to_string(records) +
+                                           " records; it applies to a single record, so send the others as separate items");
   }
   if (!metadata::IsCompacted(topic)) {
     return Refuse(Refusal::kUnsupported, "topic " + Quoted(topic.name) +
@@ -227,8 +223,8 @@ Result<partition::CopyAppend> CopyAppendOf(const RawCopyAppend& raw) {
   if (raw.expected_end_offset < 0) return Negative("copy.expected_end_offset", raw.expected_end_offset);
   if (raw.base_offset < 0) return Negative("copy.base_offset", raw.base_offset);
   if (!v1::TimestampType_IsValid(raw.timestamp_type)) {
-    return Invalid("copy.timestamp_type",
-                   "timestamp type " + std::to_string(raw.timestamp_type) + " is not known; use CREATE_TIME or APPEND_TIME");
+    return WrongField("copy.timestamp_type",
+                      "timestamp type " + std::to_string(raw.timestamp_type) + " is not known; use CREATE_TIME or APPEND_TIME");
   }
   const bool append_time = raw.timestamp_type == static_cast<int32_t>(partition::TimestampType::kAppendTime);
   return partition::CopyAppend{
@@ -243,12 +239,12 @@ Result<partition::CopyAppend> CopyAppendOf(const RawCopyAppend& raw) {
 // The records are validated, and otherwise stay as they are.
 Result<PreparedBatch> PrepareCopiedBatch(RawItem item) {
   if (item.expected_next_offset || item.expected_key_offset || item.expected_key_absent) {
-    return Invalid("copy", "an append to a copy has another condition; leave it out");
+    return WrongField("copy", "an append to a copy has another condition; leave it out");
   }
   if (!item.batch) return partition::EmptyBatch();
   RawBatch& batch = *item.batch;
-  if (!batch.content) return Invalid("batch.records", "a batch without records; send at least one, or no batch");
-  if (batch.producer_id != 0) return Invalid("batch.producer_id", "an append to a copy has a producer_id; leave it out");
+  if (!batch.content) return WrongField("batch.records", "a batch without records; send at least one, or no batch");
+  if (batch.producer_id != 0) return WrongField("batch.producer_id", "an append to a copy has a producer_id; leave it out");
   FLOTILLA_RETURN_IF_ERROR(CheckNumbers(item));
   const Result<partition::Codec> codec = CodecOfContent(batch);
   if (!codec.ok()) return codec.status();
@@ -281,7 +277,7 @@ struct ProduceSplitter::Target {
 
 Result<ProduceCommand> ProduceSplitter::Split(RawProduce request, const metadata::Image& image) {
   if (!request.refusal.ok()) return request.refusal;
-  if (request.items.empty()) return Invalid("items", "no items; send at least one");
+  if (request.items.empty()) return WrongField("items", "no items; send at least one");
   if (request.fence) FLOTILLA_RETURN_IF_ERROR(locks::CheckFence(request.fence->name, request.fence->token));
   const Result<partition::Acks> acks = AcksOf(request.acks);
   if (!acks.ok()) return acks.status();
@@ -332,20 +328,21 @@ ProduceItem ProduceSplitter::SplitItem(RawItem item, const Target& target) {
 Result<std::vector<ProducePart>> ProduceSplitter::Parts(RawItem item, const Target& target) {
   if (!item.refusal.ok()) return item.refusal;
   if (const std::optional<RawCopyAppend> copy = item.copy) return CopyParts(std::move(item), *copy, target);
-  if (!item.batch || !item.batch->content) return Invalid("batch.records", "an item without records; send at least one");
+  if (!item.batch || !item.batch->content) return WrongField("batch.records", "an item without records; send at least one");
   FLOTILLA_RETURN_IF_ERROR(CheckNumbers(item));
   FLOTILLA_RETURN_IF_ERROR(CheckWrappingSequence(item, target.image));
   if (item.partition) FLOTILLA_RETURN_IF_ERROR(CheckItemPartition(*item.partition, target.topic));
   const Result<partition::Codec> codec = CodecOfContent(*item.batch);
   if (!codec.ok()) return codec.status();
   if (!item.partition && *codec != partition::Codec::kNone) {
-    return Invalid("partition",
-                   "a compressed batch without a partition; the broker does not split compressed batches by key, so set the partition");
+    return WrongField("partition",
+                      "a compressed batch without a partition; the broker does not split compressed batches by key, so set the partition");
   }
   if (!item.partition && item.batch->producer_id != 0 && !target.spread_was_said) {
-    return Invalid("partition_count",
-                   "partition_count is missing; with a producer id and without a partition every retry must be partitioned the same way, "
-                   "so send the number from InitProducer");
+    return WrongField(
+        "partition_count",
+        "partition_count is missing; with a producer id and without a partition every retry must be partitioned the same way, "
+        "so send the number from InitProducer");
   }
   const partition::BatchClaims claims = ClaimsOf(*item.batch, *codec);
   Result<PreparedBatch> batch = partition::PrepareBatch(*std::move(item.batch->content), claims);
@@ -379,8 +376,8 @@ Result<std::vector<ProducePart>> ProduceSplitter::Parts(RawItem item, const Targ
 
 Result<std::vector<ProducePart>> ProduceSplitter::CopyParts(RawItem item, const RawCopyAppend& raw, const Target& target) {
   FLOTILLA_RETURN_IF_ERROR(metadata::CheckLevel("an append to a copy", feature::kCopies.level, target.image));
-  if (!target.allows_copy) return Invalid("copy", "an append to a copy needs acks QUORUM, and has no fence and no transaction");
-  if (!item.partition) return Invalid("partition", "copy without a partition; offsets are per partition, so set the partition");
+  if (!target.allows_copy) return WrongField("copy", "an append to a copy needs acks QUORUM, and has no fence and no transaction");
+  if (!item.partition) return WrongField("partition", "copy without a partition; offsets are per partition, so set the partition");
   const int32_t number = *item.partition;
   FLOTILLA_RETURN_IF_ERROR(CheckItemPartition(number, target.topic));
   const Result<partition::CopyAppend> copy = CopyAppendOf(raw);

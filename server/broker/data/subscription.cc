@@ -86,19 +86,15 @@ Subscription::~Subscription() {
 // --- What to read
 
 Status Subscription::Resolve(const v1::SubscribeRequest& request) {
-  if (request.topics().empty()) {
-    return Status(Reason::kInvalidArgument, "no topics to subscribe to; name at least one").With("field", "topics");
-  }
+  if (request.topics().empty()) return WrongField("topics", "no topics to subscribe to; name at least one");
   if (request.has_credit_bytes()) {
     if (request.credit_bytes() < 1) {
-      return Status(Reason::kInvalidArgument,
-                    "credit_bytes " + std::to_string(request.credit_bytes()) + " allows no records; give at least 1, or leave it out")
-          .With("field", "credit_bytes");
+      return InvalidField("credit_bytes", std::to_string(request.credit_bytes()) + " allows no records; give at least 1, or leave it out");
     }
     credit_ = request.credit_bytes();
   }
   if (request.min_bytes() < 0 || request.max_wait_ms() < 0 || request.receive_bytes_max() < 0) {
-    return Status(Reason::kInvalidArgument, "min_bytes, max_wait_ms and receive_bytes_max must not be negative").With("field", "min_bytes");
+    return WrongField("min_bytes", "min_bytes, max_wait_ms and receive_bytes_max must not be negative");
   }
   const Result<IsolationLevel> isolation = IsolationOf(request.isolation_level());
   if (!isolation.ok()) return isolation.status();
@@ -135,9 +131,8 @@ Status Subscription::Resolve(const v1::SubscribeTopic& wanted) {
   *rest.mutable_topic() = RefOf(**topic);
   const auto is_it = [&](const v1::SubscribeTopic& other) { return other.topic().topic_id() == rest.topic().topic_id(); };
   if (std::any_of(grows_.begin(), grows_.end(), is_it)) {
-    return Status(Reason::kInvalidArgument,
-                  "topic " + Quoted((*topic)->name) + " has two entries without partitions; one stands for all that are not named")
-        .With("field", "topics");
+    return WrongField("topics",
+                      "topic " + Quoted((*topic)->name) + " has two entries without partitions; one stands for all that are not named");
   }
   grows_.push_back(std::move(rest));
   std::vector<int32_t> unnamed;
@@ -156,9 +151,7 @@ Status Subscription::AddCursors(const std::vector<int32_t>& partitions, const me
     const Result<metadata::PartitionKey> key = FindPartition(RefOf(topic), partition, *around_.metadata.image());
     if (!key.ok()) return key.status();
     if (!by_partition_.emplace(std::pair{key->topic, key->partition}, cursors_.size()).second) {
-      return Status(Reason::kInvalidArgument,
-                    "partition " + topic.name + "/" + std::to_string(partition) + " is named twice; once is enough")
-          .With("field", "topics");
+      return WrongField("topics", "partition " + topic.name + "/" + std::to_string(partition) + " is named twice; once is enough");
     }
     if (cursors_.size() == limits::kRequestItemsMax) {
       return Status(Reason::kLimitExceeded,

@@ -22,8 +22,7 @@ constexpr const char* kAdvice = " (storage.disk_reserve); nothing was appended; 
 
 DiskSpaceGate::DiskSpaceGate(const MemberContext& member, uint64_t reserve_bytes, std::function<DiskSpace()> space)
     : member_(member), reserve_bytes_(reserve_bytes), space_(std::move(space)) {
-  member_.board.Register<internal::v1::TellDiskRoomRequest>(
-      kTellDiskRoom, {.serve = [this](uint64_t id, const auto& request) { OnReport(id, request); }, .repeatable = true});
+  member_.board.Register(this, &DiskSpaceGate::OnReport, {.name = kTellDiskRoom, .repeatable = true});
 }
 
 Status DiskSpaceGate::Admit(GroupId group, partition::Need need) {
@@ -108,7 +107,7 @@ void DiskSpaceGate::Report() {
   }
 }
 
-void DiskSpaceGate::OnReport(uint64_t id, const internal::v1::TellDiskRoomRequest& request) {
+void DiskSpaceGate::OnReport(PendingCall call, const internal::v1::TellDiskRoomRequest& request) {
   const NodeId node{request.node_id()};
   if (request.refuses_records()) {
     others_[node] = {.free_space = request.refuses_upkeep() ? FreeSpace::kNone : FreeSpace::kForUpkeep,
@@ -116,7 +115,7 @@ void DiskSpaceGate::OnReport(uint64_t id, const internal::v1::TellDiskRoomReques
   } else {
     others_.erase(node);
   }
-  member_.board.Answer(id, internal::v1::TellDiskRoomResponse());
+  call.RespondWith(internal::v1::TellDiskRoomResponse());
 }
 
 }  // namespace flotilla::broker

@@ -38,7 +38,7 @@ class DiskSpaceGate final : public CallService, public partition::DiskGate {
   uint64_t UpkeepFloorBytes() const;
   void Measure();
   void Report();
-  void OnReport(uint64_t id, const internal::v1::TellDiskRoomRequest& request);
+  void OnReport(PendingCall call, const internal::v1::TellDiskRoomRequest& request);
   Status CheckOwn(FreeSpace needed) const;
   Status CheckMajority(GroupId group, FreeSpace needed) const;
 

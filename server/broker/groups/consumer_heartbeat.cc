@@ -11,6 +11,7 @@
 #include "server/coordinator/groups/assignment.h"
 #include "server/coordinator/groups/consumer_group.h"
 #include "server/coordinator/groups/group_errors.h"
+#include "server/errors/refusal.h"
 #include "server/feature_levels.h"
 #include "server/metadata/compacted_topics.h"
 #include "server/security/permission.h"
@@ -43,7 +44,7 @@ groups::ConsumerHeartbeat ConsumerHeartbeatOf(const v1::ConsumerHeartbeatRequest
 Status CheckAssignor(const std::string& assignor, const metadata::Image& image) {
   if (assignor.empty() || assignor == groups::kUniformAssignor) return {};
   if (assignor == groups::kRangeAssignor) return metadata::CheckLevel("the assignor range", feature::kRangeAssignor.level, image);
-  return Status(Reason::kInvalidArgument, "there is no assignor " + Quoted(assignor) + "; use uniform or range").With("field", "assignor");
+  return WrongField("assignor", "there is no assignor " + Quoted(assignor) + "; use uniform or range");
 }
 
 v1::ConsumerHeartbeatResponse ConsumerResponseOf(const groups::ConsumerAssignment& assignment, const metadata::Image& image) {

@@ -13,6 +13,7 @@
 #include "server/broker/messages/describe.h"
 #include "server/broker/messages/paging.h"
 #include "server/errors/error_codec.h"
+#include "server/errors/refusal.h"
 #include "server/feature_levels.h"
 #include "server/security/permission.h"
 
@@ -211,8 +212,7 @@ void GroupCalls::Reset(const ResetOffsetsCall& call) {
   const v1::ResetOffsetsRequest& request = call.request();
   const bool absolute_offset = request.position().position_case() == v1::StartPosition::kOffset;
   if (request.position().position_case() == v1::StartPosition::POSITION_NOT_SET) {
-    return call.Fail(Status(Reason::kInvalidArgument, "position is missing; give the position to reset the committed offsets to")
-                         .With("field", "position"));
+    return call.Fail(InvalidField("position", "is missing; give the position to reset the committed offsets to"));
   }
   if (absolute_offset && request.partitions().empty()) return call.Fail(CheckGroupStart(request.position(), "position"));
   const Result<partition::StartPosition> start = StartOf(request.position());

@@ -8,6 +8,7 @@
 #include "server/broker/groups/group_access.h"
 #include "server/broker/groups/group_maintenance.h"
 #include "server/broker/limits.h"
+#include "server/errors/refusal.h"
 
 namespace flotilla::broker {
 namespace {
@@ -63,8 +64,7 @@ TransactionCoordinators& GroupParticipant::transaction_coordinators() const {
 
 Result<groups::TokenVerdict> GroupParticipant::CheckToken(Coordinator& coordinator, const TokenCommit& commit) {
   if (!commit.token.transactional) {
-    return Status(Reason::kInvalidArgument, "done is not a transactional token; set `transactional` in the Poll, and pass its token")
-        .With("field", "done");
+    return InvalidField("done", "is not a transactional token; set `transactional` in the Poll, and pass its token");
   }
   for (const auto& [partition, position] : commit.token.offsets) {
     FLOTILLA_RETURN_IF_ERROR(AuthorizePartition(member_.image(), member_.authorizer, commit.principal, partition));

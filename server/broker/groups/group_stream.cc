@@ -9,6 +9,7 @@
 #include "server/broker/groups/group_rules.h"
 #include "server/broker/messages/describe.h"
 #include "server/errors/error_codec.h"
+#include "server/errors/refusal.h"
 
 namespace flotilla::broker {
 namespace {
@@ -28,7 +29,7 @@ constexpr size_t kCommitsMax = 64;
 
 bool EndsStream(const Status& status) { return ToError(status).retry() == v1::RETRY_NEVER; }
 
-Status Wrong(const std::string& message) { return Status(Reason::kInvalidArgument, message).With("field", "start"); }
+Status Wrong(const std::string& message) { return WrongField("start", message); }
 
 // The coordinator validates the other fields.
 Status CheckFirst(const v1::ConsumeRequest& first) {
@@ -195,11 +196,10 @@ void GroupStream::Hear(const v1::ConsumeRequest& request, std::function<void()> 
   if (request.has_start())
     return End(Wrong("only the first message of a stream has a start; open another stream to join as another member"));
   if (static_cast<size_t>(request.commits_size()) > limits::kRequestItemsMax) {
-    return End(Status(Reason::kLimitExceeded, std::to_string(request.commits_size()) + " commits in one message; the limit is " +
-                                                  std::to_string(limits::kRequestItemsMax))
-                   .With("field", "commits")
-                   .With("limit", limits::kRequestItemsMax)
-                   .With("value", request.commits_size()));
+    return End(OverLimit(
+        "commits",
+        std::to_string(request.commits_size()) + " commits in one message; the limit is " + std::to_string(limits::kRequestItemsMax),
+        request.commits_size(), limits::kRequestItemsMax));
   }
   if (!request.commits().empty()) commits_.push_back({.offsets = {request.commits().begin(), request.commits().end()}});
   const std::vector<v1::HeldPartition> released(request.released().begin(), request.released().end());

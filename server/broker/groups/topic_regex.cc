@@ -19,10 +19,7 @@ Result<std::vector<std::string>> TopicsMatching(const metadata::Image& image, co
   options.set_max_mem(groups::limits::kTopicRegexMemoryBytesMax);
   options.set_never_capture(true);
   const RE2 compiled(regex, options);
-  if (!compiled.ok()) {
-    return Status(Reason::kInvalidArgument, "topic_regex " + Quoted(regex) + " is not a valid RE2 expression: " + Quoted(compiled.error()))
-        .With("field", "topic_regex");
-  }
+  if (!compiled.ok()) return InvalidField("topic_regex", Quoted(regex) + " is not a valid RE2 expression: " + Quoted(compiled.error()));
   std::vector<std::string> topics;
   const std::string space(metadata::kDefaultNamespace);
   image.topic_names.ForEachFrom({space, ""}, [&](const metadata::TopicName& topic, const Uuid& /*id*/) {

@@ -5,6 +5,7 @@
 
 #include "server/broker/messages/describe.h"
 #include "server/coordinator/locks/checks.h"
+#include "server/errors/refusal.h"
 #include "storage/base/utf8.h"
 
 namespace flotilla::broker {
@@ -37,7 +38,7 @@ FenceCalls::FenceCalls(const MemberContext& member, CoordinatorRouter& router, L
 void FenceCalls::AskCoordinator(const Fence& fence, const std::function<void(const Status&)>& then) {
   if (const Status valid = locks::CheckFence(fence.name, fence.token); !valid.ok()) return then(valid);
   // Produce requests are not parsed by generated code, which would have checked this.
-  if (!IsUtf8(fence.name)) return then(Status(Reason::kInvalidArgument, "fence.name is not UTF-8").With("field", "fence.name"));
+  if (!IsUtf8(fence.name)) return then(InvalidField("fence.name", "is not UTF-8"));
   router_.SendWithin(kAskWithin, CheckFenceRequest(fence), [then](const Result<std::string>& answer) {
     const Refusal refusal = RefusalOf(answer.status());
     if (answer.ok() || refusal == Refusal::kLockFenced || refusal == Refusal::kUnsupported) return then(answer.status());

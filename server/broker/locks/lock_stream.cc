@@ -4,6 +4,7 @@
 
 #include "server/broker/routing/retry.h"
 #include "server/coordinator/locks/checks.h"
+#include "server/errors/refusal.h"
 
 namespace flotilla::broker {
 namespace {
@@ -21,8 +22,7 @@ class KeepAliveStream final : public LockStream {
   void Hear(const std::string& request) override {
     v1::KeepAliveRequest next = renewal_;
     if (next.MergeFromString(request) && next.path() == renewal_.path() && next.session() == renewal_.session()) return Renew();
-    End(Status(Reason::kInvalidArgument, "a stream renews one session; repeat its first request, or send an empty one")
-            .With("field", "session"));
+    End(WrongField("session", "a stream renews one session; repeat its first request, or send an empty one"));
   }
 
  private:

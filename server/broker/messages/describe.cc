@@ -167,13 +167,23 @@ void AddReport(const metadata::NodeReport& report, int64_t last_seen_ms, v1::Nod
   for (const std::string& warning : report.warnings) node->add_warnings(warning);
 }
 
+Status NoSuchNode(int32_t node_id) {
+  const std::string id = std::to_string(node_id);
+  return Refuse(Refusal::kNodeNotFound, "node " + id + " is not in the cluster").With("node_id", id);
+}
+
+Result<const metadata::Node*> FindNode(int32_t node_id, const metadata::Image& image) {
+  const metadata::Node* node = image.FindNode(NodeId{static_cast<uint64_t>(std::max(node_id, 0))});
+  if (node == nullptr) return NoSuchNode(node_id);
+  return node;
+}
+
 Result<metadata::TopicSelector> SelectorOf(const v1::TopicRef& ref) {
   metadata::TopicSelector selector{.topic_namespace = ref.topic_namespace(), .name = ref.name(), .id = {}};
   if (ref.topic_id().empty()) return selector;
   const std::optional<Uuid> id = Uuid::FromText(ref.topic_id());
   if (!id) {
-    return Status(Reason::kInvalidArgument, "topic_id " + Quoted(ref.topic_id()) + " is not a UUID; write 8-4-4-4-12 hexadecimal digits")
-        .With("field", "topic.topic_id");
+    return WrongField("topic.topic_id", "topic_id " + Quoted(ref.topic_id()) + " is not a UUID; write 8-4-4-4-12 hexadecimal digits");
   }
   selector.id = *id;
   return selector;

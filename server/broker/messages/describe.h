@@ -10,6 +10,7 @@
 #include "flotilla/v1/common.pb.h"
 #include "flotilla/v1/metadata.pb.h"
 #include "server/broker/replicas/leader_table.h"
+#include "server/errors/refusal.h"
 #include "server/metadata/image.h"
 #include "server/metadata/metadata_controller.h"
 #include "server/metadata/topic_rules.h"
@@ -40,6 +41,16 @@ std::string SortKeyOf(const metadata::Topic& topic, uint32_t partition);
 v1::Node DescribeNode(const metadata::Node& node);
 void AddReport(const metadata::NodeReport& report, int64_t last_seen_ms, v1::Node* node);
 
+Status NoSuchNode(int32_t node_id);
+Result<const metadata::Node*> FindNode(int32_t node_id, const metadata::Image& image);
+template <typename Request>
+Status CheckHasPartition(const Request& request) {
+  return request.has_partition() ? Status() : WrongField("partition", "no partition is named; set partition");
+}
+template <typename Request>
+metadata::RequestTag TagOf(const Request& request) {
+  return {.request_id = request.request_id(), .validate_only = request.validate_only()};
+}
 // INVALID_ARGUMENT: an id that is no UUID.
 Result<metadata::TopicSelector> SelectorOf(const v1::TopicRef& ref);
 // The topic that the reference names in this image; as metadata::SelectTopic.

@@ -15,6 +15,7 @@ struct Page {
 };
 // INVALID_ARGUMENT: a size outside of 0 to 1,000, or a token that no answer contained.
 Result<Page> PageOf(int32_t page_size, std::string_view token);
+Status InvalidPageToken(std::string_view token);
 // The token of the page behind `last`.
 std::string TokenAfter(std::string_view last);
 

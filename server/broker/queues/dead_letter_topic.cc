@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "server/coordinator/queues/dead_letter.h"
+#include "server/errors/refusal.h"
 #include "server/metadata/compacted_topics.h"
 #include "server/metadata/config_schema.h"
 #include "server/metadata/dead_letter_topics.h"
@@ -125,8 +126,7 @@ Status CheckNamedDeadLetterTopic(const std::string& name, const metadata::Image&
   const metadata::Topic* topic = image.FindTopic(metadata::kDefaultNamespace, name);
   const std::string problem = topic == nullptr ? "" : DeadLetterTopicProblem(*topic, /*named=*/true, image);
   if (problem.empty()) return {};
-  return Status(Reason::kInvalidArgument, "topic " + Quoted(name) + " " + problem + " choose another dead-letter topic")
-      .With("field", "dead_letter_topic");
+  return WrongField("dead_letter_topic", "topic " + Quoted(name) + " " + problem + " choose another dead-letter topic");
 }
 
 Result<DeadLetterTopicPlan> PlanDeadLetterTopic(const queues::Queue& queue, const DeadLetterNeeds& needs, const metadata::Image& image) {

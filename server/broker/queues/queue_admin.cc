@@ -16,6 +16,7 @@
 #include "server/coordinator/queues/queue_export.h"
 #include "server/coordinator/queues/settings.h"
 #include "server/coordinator/runtime/live_rows.h"
+#include "server/errors/refusal.h"
 #include "server/metadata/dead_letter_topics.h"
 #include "server/metadata/topic_rules.h"
 #include "server/security/permission.h"
@@ -41,8 +42,7 @@ bool CoversTopic(std::string_view text, const metadata::Topic& topic) {
 }
 
 Status OwnTopicForDeadLetters(const std::string& topic) {
-  return Status(Reason::kInvalidArgument, "the dead-letter topic " + Quoted(topic) + " is one of the queue's topics; choose another")
-      .With("field", "dead_letter_topic");
+  return WrongField("dead_letter_topic", "the dead-letter topic " + Quoted(topic) + " is one of the queue's topics; choose another");
 }
 
 Status DeletedDeadLetters(const metadata::Topic& topic) {
@@ -53,8 +53,7 @@ Status DeletedDeadLetters(const metadata::Topic& topic) {
 
 Status CheckRemovedTopics(const v1::AlterQueueRequest& request) {
   if (static_cast<size_t>(request.remove_topics_size()) > queues::limits::kSubscriptionMax) {
-    return Status(Reason::kInvalidArgument, "remove_topics has more than " + std::to_string(queues::limits::kSubscriptionMax) + " entries")
-        .With("field", "remove_topics");
+    return InvalidField("remove_topics", "has more than " + std::to_string(queues::limits::kSubscriptionMax) + " entries");
   }
   for (const std::string& text : request.remove_topics()) {
     if (!IsTopicPrefix(text)) FLOTILLA_RETURN_IF_ERROR(metadata::CheckTopicName(text));
@@ -76,9 +75,8 @@ Result<std::set<Uuid>> TopicsToRemove(const queues::Queue& queue, const std::set
     if (topic->shelved || kept_by == queue.subscription().end()) {
       topics.insert(id);
     } else if (removed.contains(topic->name)) {
-      return Status(Reason::kInvalidArgument, "the queue would read topic " + Quoted(topic->name) + " again, because it subscribes to " +
-                                                  Quoted(*kept_by) + "; remove that prefix")
-          .With("field", "remove_topics");
+      return WrongField("remove_topics", "the queue would read topic " + Quoted(topic->name) + " again, because it subscribes to " +
+                                             Quoted(*kept_by) + "; remove that prefix");
     }
   }
   return topics;

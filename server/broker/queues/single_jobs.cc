@@ -56,10 +56,9 @@ Result<v1::UnfinishedJob> ChangeJob(queues::Queue& queue, const v1::AlterQueueRe
   const bool rejects = request.has_reject_job();
   const v1::JobPosition& position = rejects ? request.reject_job() : request.hasten_job();
   const auto invalid = [&](const std::string& problem) {
-    return Status(Reason::kInvalidArgument, "offset " + std::to_string(position.offset()) + " of partition " +
-                                                std::to_string(position.partition()) + " of topic " + Quoted(position.topic()) + " " +
-                                                problem)
-        .With("field", rejects ? "reject_job" : "hasten_job");
+    return WrongField(rejects ? "reject_job" : "hasten_job", "offset " + std::to_string(position.offset()) + " of partition " +
+                                                                 std::to_string(position.partition()) + " of topic " +
+                                                                 Quoted(position.topic()) + " " + problem);
   };
   if (request.settings().ByteSizeLong() != 0 || !request.remove_topics().empty()) return invalid("needs a request without other changes");
   const std::optional<queues::JobId> id = FindJobAt(queue, position, visible);

@@ -9,6 +9,7 @@
 #include <variant>
 
 #include "server/broker/coordinators/subscriptions.h"
+#include "server/errors/refusal.h"
 #include "server/feature_levels.h"
 
 namespace flotilla::broker {
@@ -42,11 +43,10 @@ bool IsNewSource(const queues::Queue& queue, const queues::Source& source) {
 
 Status CheckSubscriptionSize(size_t value, size_t limit, const std::string& what) {
   if (value <= limit) return {};
-  return Status(Reason::kLimitExceeded, "the queue would have " + std::to_string(value) + " " + what + "; the limit is " +
-                                            std::to_string(limit) + ". Use another queue, or remove topics with `flotilla queue alter`")
-      .With("field", "topics")
-      .With("limit", limit)
-      .With("value", value);
+  return OverLimit("topics",
+                   "the queue would have " + std::to_string(value) + " " + what + "; the limit is " + std::to_string(limit) +
+                       ". Use another queue, or remove topics with `flotilla queue alter`",
+                   value, limit);
 }
 
 }  // namespace

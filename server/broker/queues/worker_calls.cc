@@ -10,6 +10,7 @@
 #include "server/broker/queues/dead_letter_topic.h"
 #include "server/broker/queues/dead_letter_writer.h"
 #include "server/broker/queues/worker_checks.h"
+#include "server/errors/refusal.h"
 #include "server/security/permission.h"
 
 namespace flotilla::broker {
@@ -25,10 +26,8 @@ std::string DeadLetterTopicFor(const Request& request, const queues::Queue* queu
 
 Status CheckNotOwnDeadLetters(const TopicTexts& topics, const std::string& dead_letter_topic) {
   if (std::find(topics.begin(), topics.end(), dead_letter_topic) == topics.end()) return {};
-  return Status(Reason::kInvalidArgument,
-                "topic " + Quoted(dead_letter_topic) +
-                    " is the queue's dead-letter topic; read it with another queue, or use `flotilla queue redrive`")
-      .With("field", "topics");
+  return WrongField("topics", "topic " + Quoted(dead_letter_topic) +
+                                  " is the queue's dead-letter topic; read it with another queue, or use `flotilla queue redrive`");
 }
 
 Status CheckTakeFitsQueue(const v1::TakeRequest& request, const queues::Queue* queue) {

@@ -6,6 +6,7 @@
 #include "server/broker/data/fetch_session.h"
 #include "server/coordinator/queues/limits.h"
 #include "server/coordinator/queues/settings.h"
+#include "server/errors/refusal.h"
 
 namespace flotilla::broker {
 namespace {
@@ -42,7 +43,7 @@ Status CheckTakeRequest(const v1::TakeRequest& request) {
 
 Status CheckSettleRequest(const v1::SettleRequest& request) {
   FLOTILLA_RETURN_IF_ERROR(queues::CheckQueueName(request.queue()));
-  if (request.outcomes().empty()) return Status(Reason::kInvalidArgument, "outcomes is empty; give at least one").With("field", "outcomes");
+  if (request.outcomes().empty()) return InvalidField("outcomes", "is empty; give at least one");
   return CheckOutcomeList(request.outcomes());
 }
 

@@ -9,7 +9,9 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
+#include <type_traits>
 #include <utility>
 
 #include "server/broker/routing/call_board.h"
@@ -24,16 +26,32 @@ class PendingCall {
   PendingCall(CallBoard& board, uint64_t id) : board_(&board), id_(id) {}
 
   // Null once it is cancelled().
-  const Caller* caller() const { return board_ == nullptr ? nullptr : board_->CallerOf(id_); }
+  const Caller* caller() const { return cancelled() ? nullptr : &board_->Find(id_)->caller; }
   // The client has cancelled the call, its deadline has passed, or it has ended.
-  bool cancelled() const { return caller() == nullptr; }
+  bool cancelled() const { return board_ == nullptr || board_->Find(id_) == nullptr; }
   // Once it is cancelled(), a user without any grant.
-  std::string principal() const { return board_->PrincipalOf(id_); }
-  raft::Tick deadline() const { return board_->DeadlineOf(id_); }
+  std::string principal() const;
+  raft::Tick deadline() const { return cancelled() ? 0 : board_->Find(id_)->deadline; }
+  // It came from another node.
+  bool forwarded() const { return !cancelled() && board_->Find(id_)->forwarded; }
+  // Unique on its board, so it can serve as a token.
+  uint64_t id() const { return id_; }
 
-  void Fail(const Status& error) const { board_->Fail(id_, error); }
-  // For a response that is serialized already.
-  void RespondBytes(Result<std::string> bytes) const { bytes.ok() ? board_->AnswerBytes(id_, *std::move(bytes)) : Fail(bytes.status()); }
+  void Fail(const Status& error) const {
+    if (!cancelled()) board_->Refused(id_, error);
+  }
+  // The response is sent once this node has `version` of the metadata.
+  void RespondBytes(Result<std::string> bytes, LogIndex version = {}) const {
+    if (!bytes.ok()) return Fail(bytes.status());
+    if (!cancelled()) board_->Complete(id_, *std::move(bytes), version);
+  }
+  void RespondWith(const google::protobuf::MessageLite& response) const { RespondBytes(response.SerializeAsString()); }
+  // For a change of the metadata: also sets the response's `metadata_version`.
+  template <typename Response>
+  void RespondAfter(LogIndex version, Response response) const {
+    response.set_metadata_version(static_cast<decltype(response.metadata_version())>(version.value()));
+    RespondBytes(response.SerializeAsString(), version);
+  }
   // Returns a callback for a write or a leadership check. It ends the call with `bytes` if that has succeeded, and else with its error.
   std::function<void(const Status&)> BytesResponder(Result<std::string> bytes) const {
     return [call = *this, result = std::move(bytes)](const Status& safe) mutable {
@@ -76,5 +94,29 @@ class Call : public PendingCall {
  private:
   SharedRequest parsed_;
 };
+
+// What a handler returns: its response, its error, or kDeferred if it ends the call later.
+template <typename Response>
+using Reply = std::optional<Result<Response>>;
+inline constexpr std::nullopt_t kDeferred = std::nullopt;
+
+template <typename Service, typename Returned, typename Request>
+void CallBoard::Register(Service* service, Returned (Service::*serve)(PendingCall, const Request&), Handler<Request> handler) {
+  AddMethod(std::move(handler), [this, service, serve](uint64_t id, const SharedRequest& parsed) {
+    const PendingCall call(*this, id);
+    const auto& request = static_cast<const Request&>(*parsed->message);
+    if constexpr (std::is_void_v<Returned>) {
+      (service->*serve)(call, request);
+    } else if (const Returned reply = (service->*serve)(call, request)) {
+      call.RespondBytes(Encoded(*reply));
+    }
+  });
+}
+
+template <typename Handle>
+void CallBoard::RegisterCall(std::function<void(const Handle&)> serve, Handler<typename Handle::Request> handler) {
+  AddMethod(std::move(handler),
+            [this, typed = std::move(serve)](uint64_t id, const SharedRequest& request) { typed(Handle(*this, id, request)); });
+}
 
 }  // namespace flotilla::broker

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "server/broker/limits.h"
+#include "server/broker/routing/call.h"
 #include "server/broker/routing/retry.h"
 #include "server/errors/error_codec.h"
 #include "server/security/permission.h"
@@ -173,9 +174,8 @@ void CallBoard::Step(uint64_t id) {
     if (call.forwarded) return Finish(id, Status(Reason::kNoLeader, "this node does not know the partition (yet); try again shortly"));
     // It may have been made through another node a moment ago.
     return SyncMetadata([this, id](const Status& synced) {
-      const auto found = calls_.find(id);
-      if (found == calls_.end()) return;
-      found->second.synced = synced.ok();
+      if (!calls_.contains(id)) return;
+      calls_.at(id).synced = synced.ok();
       if (synced.ok()) return Step(id);
       Refused(id, Status(Reason::kNoLeader, "there is no metadata leader at the moment to confirm whether it exists"));
     });
@@ -272,18 +272,6 @@ void CallBoard::CallNode(const metadata::Node& node, NodeCall call, std::functio
 }
 
 // --- Ends
-
-void CallBoard::Answer(uint64_t id, const google::protobuf::MessageLite& response, LogIndex version) {
-  if (calls_.contains(id)) Complete(id, response.SerializeAsString(), version);
-}
-
-void CallBoard::AnswerBytes(uint64_t id, std::string response) {
-  if (calls_.contains(id)) Complete(id, std::move(response), {});
-}
-
-void CallBoard::Fail(uint64_t id, const Status& status) {
-  if (calls_.contains(id)) Refused(id, status);
-}
 
 // Tries again when that may help and can do no harm.
 void CallBoard::Refused(uint64_t id, const Status& status) {
@@ -391,24 +379,11 @@ void CallBoard::Tick() {
   }
 }
 
-const Caller* CallBoard::CallerOf(uint64_t id) const {
-  const auto found = calls_.find(id);
-  return found == calls_.end() ? nullptr : &found->second.caller;
-}
+std::string PendingCall::principal() const { return cancelled() ? std::string(security::kNobody) : caller()->principal; }
 
-std::string CallBoard::PrincipalOf(uint64_t id) const {
-  const Caller* caller = CallerOf(id);
-  return caller == nullptr ? std::string(security::kNobody) : caller->principal;
-}
-
-bool CallBoard::Forwarded(uint64_t id) const {
+const CallBoard::Call* CallBoard::Find(uint64_t id) const {
   const auto found = calls_.find(id);
-  return found != calls_.end() && found->second.forwarded;
-}
-
-raft::Tick CallBoard::DeadlineOf(uint64_t id) const {
-  const auto found = calls_.find(id);
-  return found == calls_.end() ? 0 : found->second.deadline;
+  return found == calls_.end() ? nullptr : &found->second;
 }
 
 }  // namespace flotilla::broker

@@ -1,9 +1,8 @@
 // Unary calls by name: each is served where it belongs (here, or where a Raft group is led), passed on by one hop if that is
 // another node, and tried again across elections until its deadline.
 //
-//   board.Register<v1::CreateTopicRequest>("/flotilla.v1.AdminService/CreateTopic", Place::kMetadataLeader, ...);
+//   board.Register(this, &TopicCalls::Create, {.place = Place::kMetadataLeader});
 //   board.Begin(ticket, method, bytes, caller, done);
-//   ... the handler, now or later: board.Answer(id, response, version); or board.Fail(id, status);
 //
 // What was passed on is never passed on again: the first node tries, the second serves or refuses. Executor only.
 #pragma once
@@ -79,6 +78,8 @@ struct NodeResponse {
   bool replaced = false;
 };
 
+class PendingCall;
+
 class CallBoard final : private LeaderWaitSink, public LeaderListener {
  public:
   struct Surroundings {
@@ -97,8 +98,9 @@ class CallBoard final : private LeaderWaitSink, public LeaderListener {
 
   template <typename Request>
   struct Handler {
+    // Default: the method that the request's proto file declares for it.
+    std::string_view name = {};
     Place place = Place::kHere;
-    std::function<void(uint64_t id, const Request& request)> serve = {};
     // Of kGroupLeader.
     std::function<Result<GroupId>(const Request& request)> group = {};
     // Of a method between nodes: it does no harm to do it twice, whatever the request says. Public methods declare that in their protos.
@@ -106,12 +108,12 @@ class CallBoard final : private LeaderWaitSink, public LeaderListener {
     // Of kHere.
     Look look = Look::kNone;
   };
-  // Before the first call.
-  template <typename Request>
-  void Register(std::string_view name, Handler<Request> handler);
-  // The same for a handler that takes a Call (call.h). `handler.serve` is not used.
+  // Before the first call; defined in call.h. `serve` returns a Reply, or nothing if it always ends the call itself.
+  template <typename Service, typename Returned, typename Request>
+  void Register(Service* service, Returned (Service::*serve)(PendingCall, const Request&), Handler<Request> handler = {});
+  // The same for a function that takes a Call.
   template <typename Handle>
-  void RegisterCall(std::string_view name, std::function<void(const Handle&)> serve, Handler<typename Handle::Request> handler = {});
+  void RegisterCall(std::function<void(const Handle&)> serve, Handler<typename Handle::Request> handler = {});
 
   bool Knows(std::string_view method) const { return methods_.contains(method); }
   // `done` once, perhaps before this returns; tickets are the caller's.
@@ -124,18 +126,6 @@ class CallBoard final : private LeaderWaitSink, public LeaderListener {
   // From another node: the serialized ForwardCallRequest; answers with a serialized ForwardCallResponse.
   void BeginForwarded(const std::string& request, CallDone done);
 
-  // --- for handlers; ids of calls that are over are ignored
-  const Caller* CallerOf(uint64_t id) const;
-  // For what lists may show. Of a call that is over: nobody.
-  std::string PrincipalOf(uint64_t id) const;
-  raft::Tick DeadlineOf(uint64_t id) const;
-  // It came from another node.
-  bool Forwarded(uint64_t id) const;
-  // `version`: of the metadata with what the call changed; the answer leaves when this node has it, too.
-  void Answer(uint64_t id, const google::protobuf::MessageLite& response, LogIndex version = {});
-  // The same with an answer that is serialized already.
-  void AnswerBytes(uint64_t id, std::string response);
-  void Fail(uint64_t id, const Status& status);
   // Calls `then` when everything that was acknowledged before is in this node's image, or with the reason why not.
   void SyncMetadata(std::function<void(const Status&)> then);
 
@@ -180,8 +170,12 @@ class CallBoard final : private LeaderWaitSink, public LeaderListener {
   };
   class Sync;
 
+  friend class PendingCall;
+  // Null: it has ended.
+  const Call* Find(uint64_t id) const;
+
   template <typename Request>
-  void AddMethod(std::string_view name, Handler<Request> handler, std::function<void(uint64_t, const SharedRequest&)> serve);
+  void AddMethod(Handler<Request> handler, std::function<void(uint64_t, const SharedRequest&)> serve);
   uint64_t NewCall(uint64_t ticket, const Method* method, const Caller& caller, CallDone done);
   void ParseAndStep(uint64_t id, std::string bytes);
   void Step(uint64_t id);
@@ -209,21 +203,10 @@ class CallBoard final : private LeaderWaitSink, public LeaderListener {
 };
 
 template <typename Request>
-void CallBoard::Register(std::string_view name, Handler<Request> handler) {
-  auto serve = [typed = std::exchange(handler.serve, {})](uint64_t id, const SharedRequest& request) {
-    typed(id, static_cast<const Request&>(*request->message));
-  };
-  AddMethod<Request>(name, std::move(handler), std::move(serve));
-}
-
-template <typename Handle>
-void CallBoard::RegisterCall(std::string_view name, std::function<void(const Handle&)> serve, Handler<typename Handle::Request> handler) {
-  AddMethod(name, std::move(handler),
-            [this, typed = std::move(serve)](uint64_t id, const SharedRequest& request) { typed(Handle(*this, id, request)); });
-}
-
-template <typename Request>
-void CallBoard::AddMethod(std::string_view name, Handler<Request> handler, std::function<void(uint64_t, const SharedRequest&)> serve) {
+void CallBoard::AddMethod(Handler<Request> handler, std::function<void(uint64_t, const SharedRequest&)> serve) {
+  const ApiMethod* taking = ApiMethodOf(Request::default_instance());
+  CHECK(taking != nullptr || !handler.name.empty()) << Request::default_instance().GetTypeName();
+  const std::string name = handler.name.empty() ? PathOf(*taking) : std::string(handler.name);
   const auto group = [typed = std::move(handler.group)](const google::protobuf::Message& request) -> Result<GroupId> {
     return typed ? typed(static_cast<const Request&>(request)) : metadata::kMetadataGroup;
   };
@@ -234,7 +217,7 @@ void CallBoard::AddMethod(std::string_view name, Handler<Request> handler, std::
     }
     return always;
   };
-  methods_.emplace(name, Method{.name = std::string(name),
+  methods_.emplace(name, Method{.name = name,
                                 .place = handler.place,
                                 .prototype = &Request::default_instance(),
                                 .serve = std::move(serve),

@@ -1,6 +1,6 @@
 // Decisions of the metadata leader on behalf of calls: submits, and comes back with the answer on a turn of its own.
 //
-//   decisions.Submit(request, [this, id](const metadata::Answer& answer) { ... });
+//   return decisions.Serve(call, change, [](const metadata::Answer& answer) { return ResponseOf(answer.outcome); });
 //
 // Executor only.
 #pragma once
@@ -11,6 +11,7 @@
 #include <utility>
 
 #include "raft/node/executor.h"
+#include "server/broker/routing/call.h"
 #include "server/metadata/metadata_controller.h"
 
 namespace flotilla::broker {
@@ -25,6 +26,19 @@ class Decisions final : private metadata::AnswerSink {
     const uint64_t token = next_token_++;
     waiting_.emplace(token, std::move(then));
     controller_.Submit(request, token, *this);
+  }
+  // Ends the call with the refusal, or with the response or Result that `describe` makes of the answer. Returns kDeferred.
+  template <typename Describe>
+  std::nullopt_t Serve(PendingCall call, const metadata::Request& request, Describe describe) {
+    Submit(request, [call, describe](const metadata::Answer& answer) mutable {
+      if (!answer.status.ok()) return call.Fail(answer.status);
+      const Result response = describe(answer);
+      if constexpr (requires { response->metadata_version(); }) {
+        if (response.ok()) return call.RespondAfter(answer.version, *response);
+      }
+      call.RespondBytes(Encoded(response));
+    });
+    return kDeferred;
   }
   // Those that are not answered yet.
   size_t size() const { return waiting_.size(); }

@@ -7,7 +7,7 @@
 #include "server/broker/peer_network.h"
 #include "server/broker/replicas/leader_table.h"
 #include "server/broker/replicas/replicas.h"
-#include "server/broker/routing/call_board.h"
+#include "server/broker/routing/call.h"
 #include "server/broker/tick_clock.h"
 #include "server/metadata/metadata_controller.h"
 #include "server/metadata/metadata_machine.h"

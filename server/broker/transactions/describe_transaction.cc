@@ -44,10 +44,7 @@ Result<TransactionPage> TransactionPageOf(const v1::ListTransactionsRequest& req
   const char* const end = page->after.data() + page->after.size();
   int64_t id = 0;
   const auto [colon, error] = std::from_chars(page->after.data(), end, id);
-  if (error != std::errc() || colon == end || *colon != ':') {
-    return Status(Reason::kInvalidArgument, "page_token " + Quoted(request.page_token()) + " is not valid; pass next_page_token unchanged")
-        .With("field", "page_token");
-  }
+  if (error != std::errc() || colon == end || *colon != ':') return InvalidPageToken(request.page_token());
   return TransactionPage{.after = {std::string(colon + 1, end), id}, .size = page->size};
 }
 

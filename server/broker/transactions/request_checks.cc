@@ -18,20 +18,13 @@ namespace {
 constexpr size_t kInitRequestIdBytesMax = 64;
 constexpr size_t kListedProducerIdsMax = 10'000;
 
-Status InvalidField(const std::string& field, const std::string& problem) {
-  return Status(Reason::kInvalidArgument, field + " " + problem).With("field", field);
-}
-
 Status CheckFieldAtLeast(const std::string& field, int64_t value, int64_t least) {
   return value >= least ? Status() : InvalidField(field, "is " + std::to_string(value) + "; use " + std::to_string(least) + " or more");
 }
 
 Status CheckFieldSize(const std::string& field, size_t size, size_t limit, const std::string& unit) {
   if (size <= limit) return {};
-  return Status(Reason::kLimitExceeded, field + " has " + std::to_string(size) + " " + unit + "; use at most " + std::to_string(limit))
-      .With("field", field)
-      .With("limit", limit)
-      .With("value", size);
+  return OverLimit(field, field + " has " + std::to_string(size) + " " + unit + "; use at most " + std::to_string(limit), size, limit);
 }
 
 Status CheckTransactionalIdField(const std::string& transactional_id) {
@@ -165,11 +158,10 @@ Result<int32_t> TransactionTimeoutOf(const v1::InitTransactionsRequest& request,
     return static_cast<int32_t>(std::min<int64_t>(transactions::limits::kTimeoutDefault.count(), timeout_ms_max));
   }
   if (request.timeout_ms() <= timeout_ms_max) return request.timeout_ms();
-  return Status(Reason::kLimitExceeded, "timeout_ms is " + std::to_string(request.timeout_ms()) + "; use at most " +
-                                            std::to_string(timeout_ms_max) + ", or raise the cluster setting transaction_timeout_ms_max")
-      .With("field", "timeout_ms")
-      .With("limit", std::to_string(timeout_ms_max))
-      .With("value", std::to_string(request.timeout_ms()));
+  return OverLimit("timeout_ms",
+                   "timeout_ms is " + std::to_string(request.timeout_ms()) + "; use at most " + std::to_string(timeout_ms_max) +
+                       ", or raise the cluster setting transaction_timeout_ms_max",
+                   request.timeout_ms(), timeout_ms_max);
 }
 
 }  // namespace flotilla::broker

@@ -26,8 +26,6 @@ constexpr std::string_view kPeerPackage = "/flotilla.internal.v1.";
 // Twice a second.
 constexpr uint64_t kViewTicks = 10;
 
-bool StartsWith(std::string_view text, std::string_view prefix) { return text.substr(0, prefix.size()) == prefix; }
-
 // After a start, or when it has just joined.
 Status NoMetadataYet() {
   return Status(Reason::kNoLeader, "this node belongs to a cluster, but has not heard from the metadata leader yet; try again shortly");
@@ -42,8 +40,6 @@ Status NotYetHere() {
       Reason::kNoLeader,
       "this node was started at another address than before, and is checking that it no longer runs at the old one; try again shortly");
 }
-Status ShuttingDown() { return Status(Reason::kShuttingDown, "this node is about to stop; use another node"); }
-
 std::string Range(uint32_t min, uint32_t max) { return std::to_string(min) + "-" + std::to_string(max); }
 
 // An event stream that ended before it began.
@@ -232,7 +228,7 @@ metadata::Shared<metadata::Image> Broker::metadata() const {
 std::unique_ptr<security::CallContext> Broker::NewCallContext(security::CallInfo call_info) { return gate_->Begin(std::move(call_info)); }
 
 Status Broker::Available() const {
-  if (stopping_) return ShuttingDown();
+  if (stopping_) return NodeStopping();
   if (life_.asks()) return NotYetHere();
   if (member_ == nullptr) return Refuse(Refusal::kNotInitialized, "this node is in no cluster yet: " + life_.Describe());
   if (!member_->image().cluster) return NoMetadataYet();
@@ -246,7 +242,7 @@ void Broker::SyncMetadata(const Caller& /*caller*/, std::function<void(const Sta
 
 uint64_t Broker::Call(std::string_view method, const std::string& request, const Caller& caller, CallDone done) {
   const uint64_t ticket = next_ticket_++;
-  if (!StartsWith(method, kPublicPackage)) {
+  if (!method.starts_with(kPublicPackage)) {
     done(Refuse(Refusal::kUnsupported, "method " + Quoted(method) + " is not for clients"));
   } else if (ServeAlone(ticket, method, request, done)) {
     return ticket;
@@ -274,9 +270,9 @@ bool Broker::ServeAlone(uint64_t ticket, std::string_view method, const std::str
     return true;
   }
   founding_calls_.insert(ticket);
-  life_.InitCluster(init, [this, ticket, done](Result<v1::InitClusterResponse> response) {
+  life_.InitCluster(init, [this, ticket, done](const Result<v1::InitClusterResponse>& response) {
     if (founding_calls_.erase(ticket) == 0) return;  // it was cancelled
-    done(response.ok() ? Result<std::string>(response->SerializeAsString()) : Result<std::string>(response.status()));
+    done(Encoded(response));
   });
   return true;
 }
@@ -482,11 +478,11 @@ void Broker::PeerCall(std::string_view method, const std::string& request, std::
     internal::v1::BootstrapRequest bootstrap;
     if (!bootstrap.ParseFromString(request)) return done(Status(Reason::kCorruptMessage, "the request of Bootstrap does not decode"));
     const Result<internal::v1::BootstrapResponse> response = life_.Bootstrap(bootstrap);
-    return done(response.ok() ? Result<std::string>(response->SerializeAsString()) : Result<std::string>(response.status()));
+    return done(Encoded(response));
   }
   if (member_ == nullptr) return done(NotInitialized());
   if (method == kForwardCall) return member_->board().BeginForwarded(request, std::move(done));
-  if (!StartsWith(method, kPeerPackage)) return done(Refuse(Refusal::kUnsupported, "method " + Quoted(method) + " is not for peers"));
+  if (!method.starts_with(kPeerPackage)) return done(Refuse(Refusal::kUnsupported, "method " + Quoted(method) + " is not for peers"));
   const Caller peer{.principal = "", .address = "peer", .deadline = around_.clock.Now() + limits::kPeerCallTimeout};
   member_->board().Begin(next_ticket_++, method, request, peer, std::move(done));
 }

@@ -10,6 +10,7 @@
 #include "server/broker/coordinators/make_coordinators.h"
 #include "server/broker/limits.h"
 #include "server/broker/messages/describe.h"
+#include "server/errors/refusal.h"
 #include "server/metadata/config_schema.h"
 #include "server/metadata/limits.h"
 #include "server/metadata/replay.h"
@@ -129,7 +130,6 @@ Member::Member(const BrokerOptions& options, const BrokerSurroundings& around, s
       node_calls_(Context(), decisions_, descriptions_),
       move_calls_(Context(), decisions_, descriptions_),
       recovery_calls_(Context(), decisions_),
-      replication_calls_(Context(), decisions_),
       consume_calls_(Context(),
                      [this](const v1::GrantCreditRequest& request, const std::string& principal) -> std::optional<int64_t> {
                        const auto found = subscriptions_.find(request.subscription_id());
@@ -300,7 +300,7 @@ std::unique_ptr<EventStream> Member::Subscribe(const v1::SubscribeRequest& reque
       AroundSubscriptions(), id, request, caller, sink, [this, id] { subscriptions_.erase(id); },
       [this](std::function<void(const Status&)> then) { board_.SyncMetadata(std::move(then)); });
   subscriptions_.emplace(id, subscription.get());
-  if (stopping_) subscription->End(Status(Reason::kShuttingDown, "this node is about to stop; use another node"));
+  if (stopping_) subscription->End(NodeStopping());
   return subscription;
 }
 
@@ -313,7 +313,7 @@ std::unique_ptr<ConsumeStream> Member::Consume(const v1::ConsumeRequest& first, 
     auto reader =
         std::make_unique<Subscription>(AroundSubscriptions(), id, credit, in_group, records, [this, id] { subscriptions_.erase(id); });
     subscriptions_.emplace(id, reader.get());
-    if (stopping_) reader->End(Status(Reason::kShuttingDown, "this node is about to stop; use another node"));
+    if (stopping_) reader->End(NodeStopping());
     return reader;
   };
   auto stream = std::make_unique<GroupStream>(
@@ -333,7 +333,7 @@ std::unique_ptr<EventStream> Member::Watch(const v1::WatchMetadataRequest& reque
                                                                            .options = options_.streams},
                                                request, caller.principal, sink, [this, number] { watches_.erase(number); });
   watches_.emplace(number, watch.get());
-  if (stopping_) watch->End(Status(Reason::kShuttingDown, "this node is about to stop; use another node"));
+  if (stopping_) watch->End(NodeStopping());
   return watch;
 }
 

@@ -21,7 +21,6 @@
 #include "server/broker/calls/partition_calls.h"
 #include "server/broker/calls/producer_calls.h"
 #include "server/broker/calls/recovery_calls.h"
-#include "server/broker/calls/replication_calls.h"
 #include "server/broker/calls/topic_calls.h"
 #include "server/broker/cluster/cluster_clock.h"
 #include "server/broker/cluster/membership_calls.h"
@@ -213,7 +212,6 @@ class Member final : private metadata::MetadataListener, private LeaderListener,
   NodeCalls node_calls_;
   MoveCalls move_calls_;
   RecoveryCalls recovery_calls_;
-  ReplicationCalls replication_calls_;
   ConsumeCalls consume_calls_;
   KeyCalls key_calls_;
   ProducerCalls producer_calls_;

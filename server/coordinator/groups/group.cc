@@ -8,6 +8,7 @@
 #include "server/coordinator/groups/group_errors.h"
 #include "server/coordinator/groups/limits.h"
 #include "server/coordinator/runtime/purged_topics.h"
+#include "server/errors/refusal.h"
 #include "server/feature_levels.h"
 
 namespace flotilla::groups {
@@ -417,10 +418,7 @@ Status Group::Heartbeat(const std::string& member, Now now) {
                                                        "; its session may have timed out, and its next Poll joins the group again")
         .With("consumer_group", name_);
   }
-  if (HasClassicMembers()) {
-    return Status(Reason::kInvalidArgument, "member " + Quoted(member) + " is a classic member; send its generation")
-        .With("field", "generation");
-  }
+  if (HasClassicMembers()) return WrongField("generation", "member " + Quoted(member) + " is a classic member; send its generation");
   found->second.last_heartbeat = now.monotonic;
   return {};
 }

@@ -3,6 +3,7 @@
 #include <optional>
 
 #include "flotilla/internal/v1/group_state.pb.h"
+#include "server/errors/refusal.h"
 
 namespace flotilla::groups {
 
@@ -26,9 +27,8 @@ std::string Encode(const PollToken& token) {
 Result<PollToken> DecodePollToken(std::string_view bytes) {
   PollToken token;
   if (bytes.empty()) return token;
-  const Status wrong = Status(Reason::kInvalidArgument,
-                              "done is not a valid poll token; pass the last response's `token` unchanged, or nothing in the first call")
-                           .With("field", "done");
+  const Status wrong =
+      InvalidField("done", "is not a valid poll token; pass the last response's `token` unchanged, or nothing in the first call");
   internal::v1::PollToken message;
   if (!message.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())) || message.number() == 0) return wrong;
   token.number = message.number();

@@ -91,8 +91,7 @@ Status CheckLimits(const Rows& rows, const v1::LockRequest& lock) {
 
 Result<int64_t> Reattach(Store& store, ClaimRow claim, const AcquireRequest& request) {
   if (claim.mode() != ModeOf(request.lock())) {
-    return Status(Reason::kInvalidArgument, "this session has asked for " + Quoted(claim.name()) + " in another mode; unlock it first")
-        .With("field", "mode");
+    return WrongField("mode", "this session has asked for " + Quoted(claim.name()) + " in another mode; unlock it first");
   }
   const int64_t position = claim.place();
   if (claim.held() || Knows(claim, request.call())) return position;
@@ -144,9 +143,8 @@ Result<int64_t> Enqueue(Store& store, const AcquireRequest& request) {
   if (store.IsCallFinished(request.call())) return GivenUp(lock.name());
   const Queue& queue = store.rows().QueueOf(lock.name());
   if (const int32_t permits = queue.empty() ? lock.permits() : queue.begin()->second->permits(); permits != lock.permits()) {
-    return Status(Reason::kInvalidArgument, Quoted(lock.name()) + " is in use as " + KindOf(permits) + ", not as " +
-                                                KindOf(lock.permits()) + "; all its users have to agree")
-        .With("field", "permits");
+    return WrongField("permits", Quoted(lock.name()) + " is in use as " + KindOf(permits) + ", not as " + KindOf(lock.permits()) +
+                                     "; all its users have to agree");
   }
   if (const Shared<ClaimRow> known = ClaimOf(store, lock)) return Reattach(store, *known, request);
   FLOTILLA_RETURN_IF_ERROR(CheckLimits(store.rows(), lock));

@@ -7,6 +7,7 @@
 
 #include "server/coordinator/queues/queue.h"
 #include "server/coordinator/queues/settings.h"
+#include "server/errors/refusal.h"
 
 namespace flotilla::queues {
 namespace {
@@ -55,8 +56,7 @@ Job ImportedJob(const v1::QueueJobState& job, SourceId source) {
 }
 
 Status InvalidQueueState(std::string_view why) {
-  return Status(Reason::kInvalidArgument, "the queue's state is not valid: " + std::string(why) + "; import it as it was exported")
-      .With("field", "state");
+  return WrongField("state", "the queue's state is not valid: " + std::string(why) + "; import it as it was exported");
 }
 
 Status QueueStateTooLarge(std::string_view what, size_t limit) {

@@ -1,5 +1,6 @@
 #include "server/coordinator/queues/receipt.h"
 
+#include "server/errors/refusal.h"
 #include "storage/base/coding.h"
 
 namespace flotilla::queues {
@@ -23,7 +24,7 @@ Result<Receipt> DecodeReceipt(std::string_view bytes) {
   const auto version = in.Little<uint8_t>();
   const Receipt receipt{.incarnation = in.Little<uint64_t>(), .job = JobId{in.Little<uint64_t>()}, .delivery = in.Little<uint32_t>()};
   if (version == kReceiptVersion && in.ok() && in.AtEnd() && receipt.delivery != 0) return receipt;
-  return Status(Reason::kInvalidArgument, "a receipt is not valid; send Job.receipt unchanged").With("field", "receipt");
+  return WrongField("receipt", "a receipt is not valid; send Job.receipt unchanged");
 }
 
 }  // namespace flotilla::queues

@@ -10,15 +10,10 @@
 namespace flotilla::queues {
 namespace {
 
-Status InvalidField(std::string_view field, const std::string& message) {
-  return Status(Reason::kInvalidArgument, message).With("field", std::string(field));
-}
-
 // 0 stands for the default.
 Status CheckFieldRange(std::string_view field, int64_t value, int64_t least, int64_t most) {
   if (value == 0 || (value >= least && value <= most)) return {};
-  return InvalidField(
-      field, std::string(field) + " is " + std::to_string(value) + "; use " + std::to_string(least) + " to " + std::to_string(most));
+  return InvalidField(field, "is " + std::to_string(value) + "; use " + std::to_string(least) + " to " + std::to_string(most));
 }
 
 bool IsQueueNameCharacter(char c) {
@@ -28,15 +23,15 @@ bool IsQueueNameCharacter(char c) {
 }  // namespace
 
 Status CheckQueueName(std::string_view name) {
-  if (name.empty()) return InvalidField("queue", "the queue has no name; set the field queue");
+  if (name.empty()) return WrongField("queue", "the queue has no name; set the field queue");
   if (name.size() <= limits::kNameBytesMax && std::ranges::all_of(name, IsQueueNameCharacter)) return {};
-  return InvalidField("queue", "queue name " + Quoted(name) + " is not valid; use up to " + std::to_string(limits::kNameBytesMax) +
-                                   " letters, digits, '.', '_' and '-'");
+  return WrongField("queue", "queue name " + Quoted(name) + " is not valid; use up to " + std::to_string(limits::kNameBytesMax) +
+                                 " letters, digits, '.', '_' and '-'");
 }
 
 Status CheckSettings(const v1::QueueSettings& settings) {
   if (!v1::QueueOrder_IsValid(settings.order())) {
-    return InvalidField("order", "order is " + std::to_string(settings.order()) + "; use QUEUE_ORDER_NONE or QUEUE_ORDER_KEY");
+    return WrongField("order", "order is " + std::to_string(settings.order()) + "; use QUEUE_ORDER_NONE or QUEUE_ORDER_KEY");
   }
   FLOTILLA_RETURN_IF_ERROR(CheckFieldRange("deliveries_max", settings.deliveries_max(), 1, limits::kDeliveriesMax));
   FLOTILLA_RETURN_IF_ERROR(CheckFieldRange("retry_delay_ms", settings.retry_delay_ms(), 1, limits::kDelayMax.count()));
@@ -50,7 +45,7 @@ Status CheckLease(int32_t lease_ms) { return CheckFieldRange("lease_ms", lease_m
 Status CheckOutcome(const v1::Outcome& outcome) {
   FLOTILLA_RETURN_IF_ERROR(DecodeReceipt(outcome.receipt()).status());
   if (outcome.kind() == v1::OUTCOME_KIND_UNSPECIFIED || !v1::OutcomeKind_IsValid(outcome.kind())) {
-    return InvalidField("kind", "an outcome has no known kind; use OUTCOME_KIND_DONE, _RETRY, _REJECT, _RELEASE or _EXTEND");
+    return WrongField("kind", "an outcome has no known kind; use OUTCOME_KIND_DONE, _RETRY, _REJECT, _RELEASE or _EXTEND");
   }
   FLOTILLA_RETURN_IF_ERROR(CheckFieldRange("delay_ms", outcome.delay_ms(), 0, limits::kDelayMax.count()));
   return CheckLease(outcome.lease_ms());

@@ -35,8 +35,7 @@ Status ProducerFenced(const Request& request, const TransactionalIdRow* row) {
 }
 
 Status UsedWith(std::string_view transactional_id, const std::string& call) {
-  return Status(Reason::kInvalidArgument, "transactional id " + Quoted(transactional_id) + " is used with " + call + "; choose another one")
-      .With("field", "transactional_id");
+  return WrongField("transactional_id", "transactional id " + Quoted(transactional_id) + " is used with " + call + "; choose another one");
 }
 
 Status Mismatch(std::string_view transactional_id, const std::string& what, const std::string& expected, const std::string& actual) {

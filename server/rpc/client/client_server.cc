@@ -108,10 +108,9 @@ Status ClientServerImpl::Listen() {
                                                                .reads = edge_.incomplete},
                                                               options.credentials, &builder);
   if (!port.ok()) {
-    return Status(Reason::kInvalidArgument, "cannot listen for clients on " + Quoted(options.listen_address) + ": " +
-                                                std::string(port.status().message()) +
-                                                "; is the port taken by another process, or the address not one of this machine?")
-        .With("field", "listen_address");
+    return WrongField("listen_address", "cannot listen for clients on " + Quoted(options.listen_address) + ": " +
+                                            std::string(port.status().message()) +
+                                            "; is the port taken by another process, or the address not one of this machine?");
   }
   server_port_ = *std::move(port);
   edge_.connections.SetPort(server_port_->connections());

@@ -11,7 +11,7 @@ namespace flotilla::rpc::client {
 Status Edge::CheckOpen() {
   if (!shutting_down_) return {};
   Rejected(Rejection::kShuttingDown);
-  return Status(Reason::kShuttingDown, "this node is about to stop; use another node");
+  return NodeStopping();
 }
 
 Status Edge::CheckCall() {

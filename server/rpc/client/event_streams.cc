@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "server/broker/limits.h"
+#include "server/errors/refusal.h"
 #include "server/rpc/byte_buffer.h"
 #include "server/rpc/client/call_input.h"
 #include "server/rpc/client/fetch_budget.h"
@@ -51,7 +52,7 @@ class EventStreamCall : public OneRequest, public LongCall {
   }
   void EndForShutdown() final {
     stream_.reset();
-    End(Status(Reason::kShuttingDown, "this node is about to stop; use another node"));
+    End(NodeStopping());
   }
 
  protected:

@@ -84,7 +84,7 @@ class ProduceStream final : public OrderedServerReactor, public broker::ProduceS
 
   void OnProduced(uint64_t token, v1::ProduceResponse response) override;
   void LookAfter(MonotonicTime now) override;
-  void EndForShutdown() override { EndReading(Status(Reason::kShuttingDown, "this node is about to stop; use another node")); }
+  void EndForShutdown() override { EndReading(NodeStopping()); }
 
  private:
   // A request, as long as it is not answered.

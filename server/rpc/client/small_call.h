@@ -10,6 +10,7 @@
 #include <optional>
 #include <utility>
 
+#include "server/errors/refusal.h"
 #include "server/rpc/byte_buffer.h"
 #include "server/rpc/client/call_input.h"
 #include "server/rpc/client/reactors.h"
@@ -58,7 +59,7 @@ class SmallCall : public OrderedServerReactor, public LongCall {
   }
   void EndForShutdown() final {
     Look();
-    End(Status(Reason::kShuttingDown, "this node is about to stop; use another node"));
+    End(NodeStopping());
   }
 
  protected:

@@ -319,12 +319,11 @@ class FetchCall final : public UnaryCall {
     size_t frame = FrameBytes(*answer);
     for (const Denied& denied : denied_) frame += FrameBytes(denied.answer);
     if (reader_.receive_bytes_max != 0 && frame > reader_.receive_bytes_max) {
-      return Status(Reason::kLimitExceeded, "an answer about so many partitions takes " + std::to_string(frame) +
-                                                " bytes without any record, and the client receives " +
-                                                std::to_string(reader_.receive_bytes_max) + "; ask for fewer at a time")
-          .With("field", "receive_bytes_max")
-          .With("limit", reader_.receive_bytes_max)
-          .With("value", frame);
+      return OverLimit("receive_bytes_max",
+                       "an answer about so many partitions takes " + std::to_string(frame) +
+                           " bytes without any record, and the client receives " + std::to_string(reader_.receive_bytes_max) +
+                           "; ask for fewer at a time",
+                       frame, reader_.receive_bytes_max);
     }
     FetchBudget room(reader_, {.bytes = max_bytes_, .alone = max_bytes_, .frame = frame},
                      {.open = edge_.open_batches, .clock = edge_.clock, .take_memory = [this](size_t bytes) { return TakeRoom(bytes); }});

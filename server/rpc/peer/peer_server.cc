@@ -149,11 +149,9 @@ class PeerServer::Running {
                                                                  .reads = guard_.reads()},
                                                                 options.credentials, &builder);
     if (!port.ok()) {
-      return Status(Reason::kInvalidArgument, "cannot listen for peers on " + options.address + ": " +
-                                                  std::string(port.status().message()) +
-                                                  "; the port is taken, or the address is not one of this machine: stop what "
-                                                  "listens there or choose another one")
-          .With("field", options.address);
+      return WrongField(options.address, "cannot listen for peers on " + options.address + ": " + std::string(port.status().message()) +
+                                             "; the port is taken, or the address is not one of this machine: stop what "
+                                             "listens there or choose another one");
     }
     port_ = *std::move(port);
     guard_.Begin(port_->connections());
@@ -185,7 +183,7 @@ class PeerServer::Running {
     }
     keeper_.join();
     port_->Stop();
-    service_.live().Abort(Status(Reason::kShuttingDown, "this node is about to stop; use another node"));
+    service_.live().Abort(NodeStopping());
     // Calls that do not end, because their caller does not read, are cut off.
     server_->Shutdown(std::chrono::system_clock::now() + std::chrono::milliseconds(200));
     service_.live().WaitUntilEmpty();

@@ -4,6 +4,7 @@
 
 #include <utility>
 
+#include "server/errors/refusal.h"
 #include "server/rpc/byte_buffer.h"
 #include "server/rpc/grpc_status.h"
 #include "server/rpc/peer/client_stream.h"
@@ -17,7 +18,7 @@ grpc::ServerGenericBidiReactor* ServerStream::Begin(const std::shared_ptr<Server
   stream->ticket_ = live.Enter(stream);
   if (!stream->ticket_.valid()) {
     stream->ticket_ = live.EnterRefused();  // it uses the guard until it is done
-    stream->End(Status(Reason::kShuttingDown, "this node is about to stop; use another node"));
+    stream->End(NodeStopping());
   } else if (!admitted.ok() || !why.ok()) {
     stream->End(admitted.ok() ? why : admitted);
   } else {

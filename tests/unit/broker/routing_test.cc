@@ -127,11 +127,11 @@ class RoutingTest : public testing::Test, private raft::GroupSink {
     node.router.Register<CallOf<v1::GetOffsetsRequest>>("Newer", {.group = group, .serve = serve, .level = [](const auto&) { return 4U; }});
     node.router.Register<CallOf<v1::InitTransactionsRequest>>(
         "Init", {.group = group, .serve = serve, .wait = [](const auto&) { return seconds(20); }});
-    const auto make = [this, &node](uint64_t call, const auto&) {
+    const auto make = [this](const auto& call) {
       CreateCoordinators();
-      node.board.AnswerBytes(call, "");
+      call.RespondBytes(std::string());
     };
-    node.board.Register<v1::GetGroupRequest>(kMakeCoordinators, {.place = Place::kMetadataLeader, .serve = make});
+    node.board.RegisterCall<CallOf<v1::GetGroupRequest>>(make, {.name = kMakeCoordinators, .place = Place::kMetadataLeader});
   }
 
   void Found(uint32_t level) {
