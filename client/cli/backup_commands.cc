@@ -5,6 +5,7 @@
 #include <optional>
 #include <system_error>
 
+#include "client/cli/admin_text.h"
 #include "client/cli/backup_place.h"
 #include "client/cli/backup_text.h"
 #include "client/cli/commands.h"
@@ -22,6 +23,8 @@ namespace flotilla::cli {
 namespace {
 
 constexpr Duration kBackupProgressInterval = std::chrono::milliseconds(200);
+// In a pipe or a log, a shorter operation shows no progress.
+constexpr Duration kBackupLogInterval = std::chrono::seconds(5);
 
 // Values are checked while the command line is parsed.
 struct BackupArguments {
@@ -70,8 +73,9 @@ class BackupDisplay {
  private:
   void Show(const copy::BackupProgress& progress) {
     const MonotonicTime now = clock_.Now();
+    const Duration interval = session_.err_is_terminal() ? kBackupProgressInterval : kBackupLogInterval;
     const bool completes_bar = shown_ != started_ && progress.offsets_done == progress.offsets_total;
-    if (session_.json() || (now - shown_ < kBackupProgressInterval && !completes_bar)) return;
+    if (session_.json() || (now - shown_ < interval && !completes_bar)) return;
     shown_ = now;
     session_.ShowProgress(CopyProgressText({.offsets_done = progress.offsets_done,
                                             .offsets_total = progress.offsets_total,
@@ -105,7 +109,10 @@ client::Result<copy::LeaderlessPartitions> ListLeaderlessPartitions(client::Clie
   const auto partitions = copy::ListPartitionDetails(cluster, std::nullopt, v1::PARTITION_FILTER_LEADERLESS);
   if (!partitions.ok()) return partitions.error();
   copy::LeaderlessPartitions leaderless;
-  for (const v1::PartitionDetails& details : *partitions) leaderless[details.topic().topic_id()].insert(details.partition().partition());
+  for (const v1::PartitionDetails& details : *partitions) {
+    const bool coordinator = TopicText(details.topic()) == copy::kCoordinatorsTopic;
+    leaderless[coordinator ? copy::kCoordinatorsTopic : details.topic().topic_id()].insert(details.partition().partition());
+  }
   return leaderless;
 }
 
@@ -194,7 +201,7 @@ int RunOffsetRestore(Session& session, copy::ObjectStore& store, const BackupArg
   const auto report = copy::RestoreOffsets(store, *copy::NewFlotillaSink(session.client()), options, BackupDisplay(session).observer());
   if (!report.ok()) return report.error().reason() == "NOT_CONFIRMED" ? kExitUsage : FailBackup(session, report.error());
   PrintRestoreReport(session, *report, arguments.dry_run);
-  return kExitOk;
+  return report->unavailable.empty() ? kExitOk : kExitPartial;
 }
 
 int RunBackupRestore(Session& session, copy::ObjectStore& store, const BackupArguments& arguments) {

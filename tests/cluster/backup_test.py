@@ -492,5 +492,36 @@ class BackupUnderLoadTest(BackupScene):
                 self.assertEqual(values, [b"%d" % number for number in range(max(offset, len(values)))])
 
 
+class LeaderlessCoordinatorBackupTest(BackupScene):
+    NODES = 5
+
+    @long_scene
+    def test_the_backup_has_the_new_records_and_the_previous_offsets_queues_and_keys(self):
+        self.client.create_topic(self.topic, 1, 5)
+        self.assert_written(self.client.write(self.topic, b"first"))
+        commit(self.cluster, "billing", self.topic, 1)
+        self.run_on(self.cluster, "queue", "create", "mailer", "--topics", self.topic)
+        self.run_on(self.cluster, "kv", "put", "/a", "old")
+        self.backup("create")
+        self.assert_written(self.client.write(self.topic, b"second"))
+        commit(self.cluster, "billing", self.topic, 2)
+        self.run_on(self.cluster, "kv", "put", "/a", "new")
+        listed = json.loads(self.run_on(self.cluster, "partition", "list", "-o", "json"))["partitions"]
+        coordinator = next(one["partition"] for one in listed if one["topic"]["name"] == "coordinators")
+        for node in [self.cluster.node_with_id(replica["node_id"]) for replica in coordinator["replicas"][:2]]:
+            node.kill()
+        self.addCleanup(self.cluster.heal)
+        wait_until("it is leaderless", lambda: "system/coordinators" in self.run_on(self.cluster, "partition", "list", "--leaderless"))
+
+        named = r"is incomplete: partition system/coordinators/\d+ had no leader, so all committed offsets"
+        self.assertRegex(self.backup("create", "--timeout", "10s", code=8), named)
+        self.assertRegex(self.backup("restore", code=8), named)
+        self.assertEqual(self.target.nodes[0].client.values(self.topic), [b"first", b"second"])
+        self.assertEqual(committed(self.target, "billing", self.topic), [(1, b"")])
+        self.assertRegex(self.backup("restore", "--only-offsets", "--yes", code=8), named)
+        self.assertIn("mailer", self.run_on(self.target, "queue", "list"))
+        self.assertEqual(self.run_on(self.target, "kv", "get", "/a").strip(), "old")
+
+
 if __name__ == "__main__":
     main()

@@ -19,8 +19,10 @@ Error ConfirmPruned(ObjectStore& store, const std::string& name) {
 }  // namespace
 
 std::string DescribeUnavailable(const UnavailablePartition& unavailable) {
-  return "partition " + unavailable.topic + "/" + std::to_string(unavailable.partition) + " had no leader, so its records from offset " +
-         std::to_string(unavailable.end_offset) + " on are missing";
+  const std::string missing = unavailable.topic == kCoordinatorsTopic
+                                  ? "all committed offsets, queues and keys are the previous backup's, or missing without one"
+                                  : "its records from offset " + std::to_string(unavailable.end_offset) + " on are missing";
+  return "partition " + unavailable.topic + "/" + std::to_string(unavailable.partition) + " had no leader, so " + missing;
 }
 
 BackupSummary SummarizeBackup(const Manifest& manifest) {
@@ -45,6 +47,8 @@ BackupSummary SummarizeBackup(const Manifest& manifest) {
       for (const BlockRef& block : partition.blocks()) summary.record_count += block.record_count();
     }
   }
+  for (const int32_t index : manifest.unavailable_coordinators())
+    summary.unavailable.push_back({.topic = kCoordinatorsTopic, .partition = index});
   return summary;
 }
 

@@ -16,6 +16,8 @@ struct BackupHole {
   v1::CopyHole hole;
 };
 
+inline constexpr char kCoordinatorsTopic[] = "system/coordinators";
+
 // A partition that had no leader during a backup.
 struct UnavailablePartition {
   std::string topic;

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "client/copy/backup/backup_plan.h"
+#include "client/copy/backup/backup_reader.h"
 #include "client/copy/backup/backup_writer.h"
 #include "client/copy/backup/errors.h"
 #include "client/copy/backup/restore_offsets.h"
@@ -50,6 +51,10 @@ DivergenceCheck DivergenceCheckOf(const backup::v1::Topic& topic, const backup::
   return check;
 }
 
+bool IsTimeout(const Error& error) {
+  return error.code() == client::ErrorCode::kUnavailable || error.code() == client::ErrorCode::kDeadlineExceeded;
+}
+
 class BackupCreator {
  public:
   BackupCreator(Source& source, ObjectStore& store, const Clock& clock, const CreateBackupOptions& options, const BackupObserver& observer)
@@ -64,10 +69,9 @@ class BackupCreator {
   Result<BackupSummary> Run() {
     // The order matters. A worker's outputs precede its committed offset, so they are below the high watermarks that are read later.
     for (const auto step :
-         {&BackupCreator::Begin, &BackupCreator::AwaitPendingOffsets, &BackupCreator::ReadGroupOffsets, &BackupCreator::ReadQueues,
-          &BackupCreator::WriteKeys, &BackupCreator::WriteAccess, &BackupCreator::ReadEndOffsets, &BackupCreator::WriteQueues,
-          &BackupCreator::ContinueEarlierBackups, &BackupCreator::CopyRecords, &BackupCreator::KeepUnavailablePartitions,
-          &BackupCreator::CheckRecoveries, &BackupCreator::WriteManifest}) {
+         {&BackupCreator::Begin, &BackupCreator::SelectTopics, &BackupCreator::ReadCoordinators, &BackupCreator::WriteAccess,
+          &BackupCreator::ReadEndOffsets, &BackupCreator::WriteQueues, &BackupCreator::ContinueEarlierBackups, &BackupCreator::CopyRecords,
+          &BackupCreator::KeepUnavailablePartitions, &BackupCreator::CheckRecoveries, &BackupCreator::WriteManifest}) {
       if (Error error = (this->*step)(); !error.ok()) return error;
     }
     return SummarizeBackup(manifest_);
@@ -118,8 +122,7 @@ class BackupCreator {
     });
     if (error.reason() != "OPEN_TRANSACTIONS" || !FindMoreLeaderless()) return error;
     // No marker reaches a leaderless partition. The backup is incomplete anyway, and older offsets only repeat work.
-    const Result<std::vector<TopicKey>> keys = ListTopicKeys(options_.topics);
-    if (!keys.ok() || std::ranges::none_of(*keys, [this](const TopicKey& key) { return leaderless_.contains(key.id); })) return error;
+    if (std::ranges::none_of(first_listed_, [this](const TopicKey& key) { return leaderless_.contains(key.id); })) return error;
     observer_.on_notice("warning: " + std::string(error.message()));
     return {};
   }
@@ -143,23 +146,77 @@ class BackupCreator {
   Error WithoutLeaderless(Error (BackupCreator::*step)(TopicBackup&), TopicBackup& topic) {
     while (true) {
       const Error error = (this->*step)(topic);
-      const bool timed_out = error.code() == client::ErrorCode::kUnavailable || error.code() == client::ErrorCode::kDeadlineExceeded;
-      if (!timed_out || !FindMoreLeaderless()) return ForgiveDeletion(topic, error);
+      if (!IsTimeout(error) || !FindMoreLeaderless()) return ForgiveDeletion(topic, error);
     }
   }
 
-  Error ReadGroupOffsets() {
+  Error SelectTopics() {
     const Result<std::vector<TopicKey>> keys = ListTopicKeys(options_.topics);
     if (!keys.ok()) return keys.error();
     if (const std::string pattern = FindUnmatchedPattern(options_.topics, *keys); !pattern.empty()) {
       return BackupError(client::ErrorCode::kNotFound, client::reasons::kTopicNotFound, "no topic matches '" + pattern + "'");
     }
     first_listed_ = *keys;
-    if (Error error = CheckNoTopicIsHidden(); !error.ok()) return error;
-    const Result<GroupOffsets> groups = source_.ListGroupOffsets({}, *keys);
+    return CheckNoTopicIsHidden();
+  }
+
+  // Each listing asks all coordinators, so one without a leader fails them all.
+  Error ReadCoordinators() {
+    for (const auto step :
+         {&BackupCreator::AwaitPendingOffsets, &BackupCreator::ReadGroupOffsets, &BackupCreator::ReadQueues, &BackupCreator::WriteKeys}) {
+      const Error error = (this->*step)();
+      if (error.ok()) continue;
+      if (IsTimeout(error)) FindMoreLeaderless();
+      if (!IsTimeout(error) || !leaderless_.contains(kCoordinatorsTopic)) return error;
+      for (const int32_t index : leaderless_.at(kCoordinatorsTopic)) manifest_.add_unavailable_coordinators(index);
+      group_offsets_.clear();
+      queues_.clear();
+      manifest_.clear_keys();
+      break;
+    }
+    return {};
+  }
+
+  // After the records, which show whether the previous backup's offsets still mean the same records.
+  Error KeepCoordinatorState() {
+    if (manifest_.unavailable_coordinators().empty() || earlier_.empty()) return {};
+    const Result<Manifest> previous = ReadManifest(store_, earlier_.back().id);
+    const auto warn = [this](const Error& unreadable) {
+      observer_.on_notice("warning: not all offsets, queues and keys of the previous backup are kept: " +
+                          std::string(unreadable.message()));
+      return Error();
+    };
+    if (!previous.ok()) return warn(previous.error());
+    CopiedQueueTopics continued;
+    for (const backup::v1::Topic& base : previous->topics()) {
+      const auto found = topics_.find({.name = base.name(), .id = base.topic_id()});
+      if (found == topics_.end() || found->second.state == State::kDeleted) continue;
+      if (found->second.restarts != 0 || !WhyFullBackup(base, found->second.live).empty()) {
+        observer_.on_notice("warning: topic " + base.name() + " does not continue the previous backup, so it has no offsets or queues");
+        continue;
+      }
+      group_offsets_[found->first].assign(base.offsets().begin(), base.offsets().end());
+      continued[base.name()] = {};
+    }
+    const Result<std::vector<SelectedQueue>> queues = ReadStoredQueues(store_, *previous, continued, options_.topics);
+    if (!queues.ok()) return warn(queues.error());
+    for (const SelectedQueue& queue : *queues) {
+      if (Error error = files_.Append(queue.state, manifest_.add_queues()); !error.ok()) return error;
+    }
+    BlockReader blocks(store_, *previous);
+    for (int i = 0; options_.keys && i < previous->keys_size(); ++i) {
+      backup::v1::Keys keys;
+      if (Error error = blocks.Read(previous->keys(i), &keys); !error.ok()) return warn(error);
+      if (Error error = files_.Append(keys, manifest_.add_keys()); !error.ok()) return error;
+    }
+    return {};
+  }
+
+  Error ReadGroupOffsets() {
+    const Result<GroupOffsets> groups = source_.ListGroupOffsets({}, first_listed_);
     if (!groups.ok()) return groups.error();
     std::map<std::string, std::string> ids;
-    for (const TopicKey& key : *keys) ids[key.name] = key.id;
+    for (const TopicKey& key : first_listed_) ids[key.name] = key.id;
     for (const auto& [group, offsets] : *groups) {
       for (const CommittedOffset& offset : offsets) {
         backup::v1::CommittedOffset& stored = group_offsets_[{.name = offset.topic, .id = ids[offset.topic]}].emplace_back();
@@ -375,6 +432,7 @@ class BackupCreator {
         if (Error error = WithoutLeaderless(step, topic); !error.ok()) return error;
       }
     }
+    if (Error error = KeepCoordinatorState(); !error.ok()) return error;
     return files_.Finish();
   }
 

@@ -17,7 +17,7 @@ namespace flotilla::copy {
 // The time of each partition's last unsafe recovery, by topic id and partition. Partitions without one are left out.
 using RecoveryTimes = std::map<std::string, std::map<int32_t, int64_t>>;
 
-// The partitions without a leader, by topic id.
+// The partitions without a leader, by topic id; those of the coordinators under kCoordinatorsTopic.
 using LeaderlessPartitions = std::map<std::string, std::set<int32_t>>;
 
 struct CreateBackupOptions {

@@ -119,6 +119,7 @@ class BackupRestorer {
     if (!restores_keys()) manifest_.clear_keys();
     if (!options_.access) manifest_.clear_access();
     if (!options_.offsets) manifest_.clear_queues();
+    if (!options_.offsets && !restores_keys()) manifest_.clear_unavailable_coordinators();
     if (Error error = options_.until_time_ms == 0 ? Error() : TruncateBackupAt(store_, options_.until_time_ms, &manifest_); !error.ok()) {
       return error;
     }

@@ -52,7 +52,9 @@ Result<std::string> ChooseBackup(ObjectStore& store, const RestoreOptions& optio
   if (catalog->backups.empty()) return BackupNotFound("this location has no backup");
   if (candidates.empty())
     return BackupNotFound("no backup has a topic for each pattern of --topics; `flotilla backup list -o wide` shows the topics");
-  const auto is_selected = [&options](const UnavailablePartition& one) { return MatchesAny(options.topics, one.topic); };
+  const auto is_selected = [&options](const UnavailablePartition& one) {
+    return one.topic == kCoordinatorsTopic || MatchesAny(options.topics, one.topic);
+  };
   for (const bool complete_only : {true, false}) {
     for (const BackupSummary* summary : candidates) {
       if (complete_only && std::ranges::any_of(summary->unavailable, is_selected)) continue;

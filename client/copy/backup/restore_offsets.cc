@@ -132,12 +132,15 @@ Result<RestoreReport> RestoreOffsets(ObjectStore& store, Sink& sink, const Offse
   const Result<ConsumerRestore> consumers = PlanOffsetRestore(store, *manifest, sink, options);
   if (!consumers.ok()) return consumers.error().Prefixed("nothing was restored");
   RestoreReport report{.backup_id = *id};
+  report.unavailable = SummarizeBackup(*manifest).unavailable;
+  std::erase_if(report.unavailable, [](const UnavailablePartition& one) { return one.topic != kCoordinatorsTopic; });
   ReportConsumers(*consumers, &report);
   std::vector<std::string> names = report.groups;
   names.insert(names.end(), report.queues.begin(), report.queues.end());
   if (const std::string pattern = FirstPatternWithoutMatch(options.groups, names); !pattern.empty() || names.empty()) {
-    return BackupNotFound("backup " + *id + " has no group or queue" + (pattern.empty() ? "" : " that matches '" + pattern + "'") +
-                          " in these topics; an older backup (--backup) may have one");
+    return BackupNotFound(
+        "backup " + *id + " has no group or queue" + (pattern.empty() ? "" : " that matches '" + pattern + "'") + " in these topics; " +
+        (report.unavailable.empty() ? "an older backup (--backup) may have one" : DescribeUnavailable(report.unavailable.front())));
   }
   if (options.backup.dry_run) return report;
   if (Error refused = options.confirm(report); !refused.ok()) return refused;

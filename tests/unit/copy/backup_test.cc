@@ -287,6 +287,17 @@ TEST_F(LeaderlessBackupTest, ATransactionThatCannotWriteItsMarkerThereDoesNotFai
   EXPECT_THAT(Backup().unavailable, SizeIs(1));
 }
 
+TEST_F(BackupTest, ALeaderlessCoordinatorMakesTheBackupIncomplete) {
+  orders.Append({"a"});
+  options.list_committing = [] { return Error(client::ErrorCode::kUnavailable, "NO_LEADER", client::Retry::kSafe, "no leader"); };
+  EXPECT_EQ(TryBackup().error().reason(), "NO_LEADER");
+  options.list_leaderless = [] { return LeaderlessPartitions{{kCoordinatorsTopic, {3}}}; };
+  const BackupSummary incomplete = Backup();
+  ASSERT_THAT(incomplete.unavailable, SizeIs(1));
+  EXPECT_THAT(DescribeUnavailable(incomplete.unavailable[0]), HasSubstr("system/coordinators/3 had no leader"));
+  EXPECT_EQ(Values(incomplete), orders.values);
+}
+
 TEST_F(LeaderlessBackupTest, PruneKeepsTheLastCompleteBackup) {
   const std::string complete = Backup().id;
   orders.leaderless = true;
