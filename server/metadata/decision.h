@@ -7,6 +7,7 @@
 #pragma once
 
 #include <cstdint>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -21,6 +22,8 @@ struct Context {
   int64_t now_ms = 0;
   Uuid fresh_id;      // names what is created, if anything
   uint64_t seed = 0;  // breaks ties of placement
+  // Nodes that may have failed, though the image does not say so yet. New partitions avoid them.
+  std::set<NodeId> suspected = {};
 };
 
 // What is told to the caller once the records are applied.

@@ -16,7 +16,18 @@ Record LivenessOf(NodeId node, bool alive, int64_t now_ms) {
 
 void LivenessTracker::Begin() { seen_.clear(); }
 
-void LivenessTracker::Heard(NodeId node, raft::Tick now) { seen_[node] = {.at = now, .heard = true}; }
+void LivenessTracker::Heard(NodeId node, raft::Tick now) {
+  seen_[node] = {.at = now, .heard = true};
+  suspected_at_.erase(node);
+}
+
+std::set<NodeId> LivenessTracker::Suspected(raft::Tick now) const {
+  std::set<NodeId> nodes;
+  for (const auto& [node, since] : suspected_at_) {
+    if (now - since <= options_.failure_ticks) nodes.insert(node);
+  }
+  return nodes;
+}
 
 std::vector<Record> LivenessTracker::Conclude(const Image& image, raft::Tick now, int64_t now_ms) {
   std::vector<Record> records;

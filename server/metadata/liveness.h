@@ -8,6 +8,7 @@
 
 #include <map>
 #include <optional>
+#include <set>
 #include <vector>
 
 #include "raft/core/raft_core.h"
@@ -29,6 +30,9 @@ class LivenessTracker {
   // A new leader knows nothing: every node has the whole timeout to be heard.
   void Begin();
   void Heard(NodeId node, raft::Tick now);
+  // Its connection broke. It is suspected until it is heard again, or for as long as it takes to conclude that it has failed.
+  void Suspect(NodeId node, raft::Tick now) { suspected_at_[node] = now; }
+  std::set<NodeId> Suspected(raft::Tick now) const;
   // Records for the nodes whose state differs from the image's, by id. Those that are proposed are in the
   // next image that is passed.
   std::vector<Record> Conclude(const Image& image, raft::Tick now, int64_t now_ms);
@@ -46,6 +50,7 @@ class LivenessTracker {
 
   const LivenessOptions options_;
   std::map<NodeId, Seen> seen_;
+  std::map<NodeId, raft::Tick> suspected_at_;
 };
 
 }  // namespace flotilla::metadata

@@ -128,7 +128,7 @@ Status MetadataController::WhyNot() const {
 
 Context MetadataController::DrawContext() {
   const Uuid fresh_id = Uuid::Random(random_);
-  return {.now_ms = clock_.WallMillis(), .fresh_id = fresh_id, .seed = random_.Next()};
+  return {.now_ms = clock_.WallMillis(), .fresh_id = fresh_id, .seed = random_.Next(), .suspected = liveness_.Suspected(now_)};
 }
 
 Status MetadataController::Propose(std::vector<Record> records, Waiting own) {

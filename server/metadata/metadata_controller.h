@@ -128,6 +128,8 @@ class MetadataController final : public MetadataListener, public raft::ProposalS
   std::map<NodeId, NodeReport> reports() const;
   // When the node was heard of, in ticks; nothing if it was not since this one leads.
   std::optional<raft::Tick> LastHeard(NodeId node) const;
+  // Also on a follower, which may become the leader because that node has failed.
+  void OnUnreachable(NodeId node) { liveness_.Suspect(node, now_); }
   // How large groups are, as their leaders said since this one leads; empty elsewhere.
   const GroupSizes& sizes() const;
   // The same of their growth.

@@ -55,7 +55,7 @@ class Placer {
 
   PlacementNode* BestReplica(const std::vector<PlacementNode*>& chosen, size_t partition) {
     const auto rank = [&](const PlacementNode& node) {
-      return std::tuple(!node.alive, InRackOf(node, chosen), node.topic.replicas, node.load.replicas,
+      return std::tuple(!node.alive, InRackOf(node, chosen), node.suspected, node.topic.replicas, node.load.replicas,
                         Lot(request_.seed, partition, node.id));
     };
     PlacementNode* best = nullptr;

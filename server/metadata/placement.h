@@ -18,11 +18,12 @@ namespace flotilla::metadata {
 // A node that may get replicas.
 struct PlacementNode {
   NodeId id;
-  std::string rack;   // empty: a rack of its own
-  NodeLoad load;      // of everything that is there
-  NodeLoad topic;     // of the topic that grows
-  bool leads = true;  // it should lead, if another could as well: it is not drained
-  bool alive = true;  // a dead node is the last choice, and takes only a minority of a partition's replicas
+  std::string rack;        // empty: a rack of its own
+  NodeLoad load;           // of everything that is there
+  NodeLoad topic;          // of the topic that grows
+  bool leads = true;       // it should lead, if another could as well: it is not drained
+  bool alive = true;       // a dead node is the last choice, and takes only a minority of a partition's replicas
+  bool suspected = false;  // chosen only if that adds a rack, or no other node is left
 };
 
 struct PlacementRequest {

@@ -78,6 +78,7 @@ Status NoRoom(const NewPartitions& wanted, size_t placed, size_t living, const I
 // LIMIT_EXCEEDED: living nodes have no room.
 Status AppendPartitions(const NewPartitions& wanted, const Image& image, const Context& context, std::vector<Record>* records) {
   std::vector<PlacementNode> nodes = PlacementNodes(image, wanted.topic);
+  for (PlacementNode& node : nodes) node.suspected = context.suspected.contains(node.id);
   const size_t living = nodes.size();
   if (living < wanted.replication_factor) AddDeadNodes(image, &nodes);
   const Placement placement = PlaceReplicas(std::move(nodes), {.partitions = wanted.count,

@@ -139,7 +139,10 @@ class Member final : private metadata::MetadataListener, private LeaderListener,
   void Receive(raft::PeerMessage message) { host_.Receive(std::move(message)); }
   void OnForwardAnswer(NodeId from, ForwardAnswer answer) { dispatcher_.OnForwardAnswer(from, std::move(answer)); }
   void OnForwardBroken(NodeId to) { dispatcher_.OnForwardBroken(to); }
-  void OnUnreachable(NodeId node) { host_.PeerUnreachable(node); }
+  void OnUnreachable(NodeId node) {
+    host_.PeerUnreachable(node);
+    controller_.OnUnreachable(node);
+  }
   void Tick();
 
   // --- the end: streams end with SHUTTING_DOWN, and others take over what is led here.

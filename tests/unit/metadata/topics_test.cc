@@ -4,6 +4,7 @@
 #include "server/metadata/compacted_topics.h"
 #include "server/metadata/config_schema.h"
 #include "server/metadata/limits.h"
+#include "server/metadata/liveness.h"
 #include "server/metadata/placement.h"
 #include "tests/unit/metadata/scene.h"
 
@@ -62,6 +63,27 @@ TEST_F(TopicsTest, ADeadNodeDoesNotSilentlyCostReplicas) {
             "replicas");
   EXPECT_EQ(refused.status().Detail("replication_factor"), "3");
   EXPECT_EQ(refused.status().Detail("live_nodes"), "1");
+}
+
+TEST_F(TopicsTest, ASuspectedNodeGetsOnlyTheReplicasThatNoOtherCanTake) {
+  Context context = scene_.Draw();
+  context.suspected = {NodeId{2}};
+  const CreateTopic single{.topic = {.name = "single"}, .partition_count = 6, .replication_factor = 1};
+  ASSERT_TRUE(scene_.Do(DecideTopicCreation(single, scene_.image(), context)).ok());
+  EXPECT_EQ(scene_.image().LoadOf(NodeId{2}).replicas, 0U);
+  context.fresh_id = scene_.Draw().fresh_id;
+  ASSERT_TRUE(scene_.Do(DecideTopicCreation({.topic = {.name = "triple"}, .partition_count = 2}, scene_.image(), context)).ok());
+  EXPECT_EQ(scene_.image().LoadOf(NodeId{2}).replicas, 2U);
+}
+
+TEST(LivenessTrackerTest, ANodeIsSuspectedUntilItIsHeardAgainOrTheFailureTimeoutHasPassed) {
+  LivenessTracker tracker({.failure_ticks = 10});
+  tracker.Suspect(NodeId{2}, 0);
+  tracker.Suspect(NodeId{3}, 0);
+  tracker.Begin();
+  tracker.Heard(NodeId{3}, 1);
+  EXPECT_THAT(tracker.Suspected(10), testing::ElementsAre(NodeId{2}));
+  EXPECT_TRUE(tracker.Suspected(11).empty());
 }
 
 TEST_F(TopicsTest, DeadNodesDoNotStandInForALiveOneThatIsFull) {
