@@ -149,6 +149,10 @@ int Rebuild(Session& session, const MoveOptions& options) {
   return Change<v1::RebuildReplicaRequest, v1::RebuildReplicaResponse>(session, options, request);
 }
 
+std::string WaitingText(const v1::ListMovesResponse& moves) {
+  return "partitions that wait for their new replication factor: " + std::to_string(moves.waiting_count());
+}
+
 int WatchAll(Session& session, const MoveOptions& options) {
   return WatchProgress(session, "the moves continue in the background", [&] {
     Look look;
@@ -163,9 +167,10 @@ int WatchAll(Session& session, const MoveOptions& options) {
       move.clear_remaining_ms();
     }
     look.line = "moves " + std::to_string(moves.moves_size()) + ", " + ByteText(left) + " left" +
-                (longest > 0 ? ", " + SpanText(longest) + " to go for those that run" : "");
+                (longest > 0 ? ", " + SpanText(longest) + " to go for those that run" : "") +
+                (moves.waiting_count() > 0 ? "; " + WaitingText(moves) : "");
     look.mark = moves.ShortDebugString();
-    if (moves.moves_size() == 0) look.end = kExitOk;
+    if (moves.moves_size() == 0 && moves.waiting_count() == 0) look.end = kExitOk;
     return look;
   });
 }
@@ -182,6 +187,7 @@ int List(Session& session, const MoveOptions& options) {
   std::vector<const v1::Move*> moves;
   for (const v1::Move& move : response.moves()) moves.push_back(&move);
   PrintMoves(session, moves);
+  if (response.waiting_count() > 0) session.Say(WaitingText(response));
   return kExitOk;
 }
 

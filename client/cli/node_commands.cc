@@ -74,6 +74,8 @@ int Watch(Session& session, const NodeOptions& options) {
         return look;
       });
   if (session.json() && last.has_node()) session.PrintJson(last);
+  if (code == kExitOk && last.node().mode() == v1::NODE_MODE_DRAINING && last.evacuation().complete())
+    session.Say(NameOf(options) + " is drained");
   return code;
 }
 

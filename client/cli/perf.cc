@@ -145,7 +145,7 @@ void RunSchedule(Session& session, const Clock& clock, const Schedule& schedule,
   }
 }
 
-client::Result<client::ProducerOptions> ProducerOptionsOf(const PerfOptions& options) {
+client::Result<client::ProducerOptions> ProducerOptionsOf(const PerfOptions& options, Duration timeout) {
   const auto batch = ParseBytes(options.batch_bytes);
   const auto buffer = ParseBytes(options.buffer_bytes);
   const auto linger = ParseDuration(options.linger);
@@ -160,6 +160,7 @@ client::Result<client::ProducerOptions> ProducerOptionsOf(const PerfOptions& opt
                                  .linger = *linger,
                                  .in_flight_max = options.in_flight,
                                  .buffer_bytes = static_cast<size_t>(*buffer) / static_cast<size_t>(options.producers),
+                                 .delivery_timeout = timeout,
                                  .wait_for_disk = false};
 }
 
@@ -223,9 +224,15 @@ class Progress {
 };
 
 // Waits for what is on its way, unless a disk is full.
-void Finish(client::Producer& producer, Duration timeout, Tally& tally) {
-  for (Duration waited{}; waited < timeout && !tally.disk_full(); waited += kLookForFullDiskEvery) {
-    if (producer.Flush(kLookForFullDiskEvery).ok()) break;
+void Finish(Session& session, client::Producer& producer, const std::string& topic, Tally& tally) {
+  bool flushed = false;
+  for (Duration waited{}; !flushed && waited < session.timeout() && !tally.disk_full(); waited += kLookForFullDiskEvery) {
+    flushed = producer.Flush(kLookForFullDiskEvery).ok();
+  }
+  if (!flushed && !tally.failed()) {
+    const client::Error timeout(client::ErrorCode::kDeadlineExceeded, client::reasons::kTimedOut, client::Retry::kNever,
+                                "the last records were not acknowledged within --timeout");
+    tally.Fail(WithLeaderlessPartitions(session, timeout, topic));
   }
   if (client::Error error = producer.Close(Duration::zero()); !error.ok()) tally.Fail(error);
 }
@@ -250,14 +257,14 @@ void RunProducer(Session& session, const PerfOptions& options, client::Producer&
     }
     return !tally.disk_full();
   });
-  Finish(producer, session.timeout(), tally);
+  Finish(session, producer, options.topic, tally);
 }
 
 }  // namespace
 
 int PerfProduce(Session& session, const PerfOptions& options) {
   if (client::Error error = EnsureTopic(session, options); !error.ok()) return session.Fail(error);
-  auto producer_options = ProducerOptionsOf(options);
+  auto producer_options = ProducerOptionsOf(options, session.timeout());
   if (!producer_options.ok()) return session.Fail(producer_options.error());
   const Clock& clock = session.client().clock();
   Tally tally(options.outstanding);
@@ -399,7 +406,7 @@ int PerfEndToEnd(Session& session, const PerfOptions& given) {
   if (!options.rate) options.rate = kDefaultEndToEndRate;
   options.producers = 1;
   if (client::Error error = EnsureTopic(session, options); !error.ok()) return session.Fail(error);
-  auto producer_options = ProducerOptionsOf(options);
+  auto producer_options = ProducerOptionsOf(options, session.timeout());
   if (!producer_options.ok()) return session.Fail(producer_options.error());
   auto consumer = client::Consumer::Open(session.client(),
                                          {.topic = options.topic, .start = client::StartAt::Latest(), .give_up_after = session.timeout()});
@@ -460,7 +467,7 @@ int PerfEndToEnd(Session& session, const PerfOptions& given) {
       if (!error.ok()) tally.Fail(error);
       return error.ok() && !tally.disk_full();
     });
-    Finish(**producer, session.timeout(), tally);
+    Finish(session, **producer, options.topic, tally);
     writing = false;
     reading.join();
   }

@@ -16,7 +16,6 @@
 
 #include "client/cli/commands.h"
 #include "client/cli/exit_codes.h"
-#include "client/cli/health_hints.h"
 #include "client/cli/job_command.h"
 #include "client/cli/queue_options.h"
 #include "client/cpp/queue_wire.h"
@@ -168,9 +167,6 @@ class CommandWorker {
 
   void StopIfEmpty() {
     const client::Result<v1::GetQueueResponse> queue = GetQueue(session_, options_.worker.queue);
-    if (queue.ok() && !std::exchange(reported_incomplete_, queue->incomplete()) && queue->incomplete()) {
-      Say("warning: " + IncompleteQueueText(session_, *queue));
-    }
     if (queue.ok() ? !IsQueueEmpty(*queue, options_.worker.topics) : client::WorthAnotherAttempt(queue.error(), /*idempotent=*/true))
       return;
     // This call may have found the loss, and no Take follows that would report it.
@@ -202,8 +198,7 @@ class CommandWorker {
   std::atomic<int64_t> done_{0};
   std::atomic<int64_t> failed_{0};
   std::atomic<int> start_error_{0};
-  client::Error describe_error_;      // of --until-empty; Run's thread only
-  bool reported_incomplete_ = false;  // the same
+  client::Error describe_error_;  // of --until-empty; Run's thread only
 };
 
 int RunQueueWorker(Session& session, const QueueRunOptions& options) {

@@ -88,15 +88,16 @@ struct QueueSettings {
 struct QueueNotice {
   // With the numbers of flotilla.v1.QueueNoticeKind. From 100 on they are the client's own.
   enum class Kind {
-    kOther = 0,               // read the message
-    kJobsLost = 1,            // records were deleted before their jobs were done
-    kFull = 2,                // the queue reads no further records until some jobs are finished
-    kDeadLettersBlocked = 3,  // dead letters cannot be written
-    kNotReceivable = 4,       // a job is too large for this client
-    kTopicMissing = 5,        // no topic has this name yet
-    kWaiting = 100,           // the queue's coordinator cannot be reached; the worker keeps retrying
-    kStale = 101,             // a lease was lost, or an outcome had no effect: another worker may run the job too
-    kFailed = 102,            // a handler threw an exception, or its commit failed
+    kOther = 0,                 // read the message
+    kJobsLost = 1,              // records were deleted before their jobs were done
+    kFull = 2,                  // the queue reads no further records until some jobs are finished
+    kDeadLettersBlocked = 3,    // dead letters cannot be written
+    kNotReceivable = 4,         // a job is too large for this client
+    kTopicMissing = 5,          // no topic has this name yet
+    kPartitionUnavailable = 7,  // a partition cannot be read, so its jobs wait
+    kWaiting = 100,             // the queue's coordinator cannot be reached; the worker keeps retrying
+    kStale = 101,               // a lease was lost, or an outcome had no effect: another worker may run the job too
+    kFailed = 102,              // a handler threw an exception, or its commit failed
   };
   Kind kind = Kind::kOther;
   std::string message;

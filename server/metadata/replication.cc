@@ -136,12 +136,16 @@ Result<Decision> DecideReplicationFactor(const SetReplicationFactor& request, co
   return DecideOnce({request.tag, fingerprint.value()}, image, context, [&] { return Change(request, image); });
 }
 
+bool NeedsResizing(const Image& image, const Topic& topic, const Partition& partition) {
+  const bool grows_back = partition.replicas.size() < topic.replication_factor && image.survivals.Contains(partition.group);
+  return partition.replicas.size() != topic.replication_factor && !grows_back;
+}
+
 ResizePlan PlanResizing(const Image& image, const Context& context, const MovePlanOptions& options) {
   std::optional<Resizer> resizer;
   image.topics.ForEach([&](const Uuid&, const Shared<Topic>& topic) {
     for (const Shared<Partition>& partition : topic->partitions) {
-      const bool grows_back = partition->replicas.size() < topic->replication_factor && image.survivals.Contains(partition->group);
-      if (partition->replicas.size() == topic->replication_factor || grows_back) continue;
+      if (!NeedsResizing(image, *topic, *partition)) continue;
       if (!resizer) resizer.emplace(image, context, options);
       resizer->Resize(*topic, *partition);
     }

@@ -29,8 +29,9 @@ struct ResizePlan {
   // Messages about partitions that cannot reach their replication factor now: "orders/3: why".
   std::vector<std::string> obstacles;
 };
-// The reassignments that may start now, given those in progress, for partitions whose replica count differs from their topic's factor.
-// Partitions that are growing back after an unsafe recovery are excluded (survivors.h).
+// Whether its replica count differs from its topic's factor. False while it is growing back after an unsafe recovery (survivors.h).
+bool NeedsResizing(const Image& image, const Topic& topic, const Partition& partition);
+// The reassignments of such partitions that may start now, given those in progress.
 ResizePlan PlanResizing(const Image& image, const Context& context, const MovePlanOptions& options);
 
 // Records that raise the factor of system topics, where that has become possible.

@@ -220,6 +220,24 @@ class OneNodeTest(CommandLineScene):
         self.assertEqual(changes, [("a", "1"), ("b", "1"), ("c", "1"), ("first", "++")])
 
 
+class WatchTest(CommandLineScene):
+    def test_watching_moves_waits_for_a_new_replication_factor(self):
+        self.create_topic(partitions=4, replication_factor=1)
+        self.flotilla("topic", "alter", self.topic, "-r", "3")
+        self.flotilla("partition", "moves", "--watch")
+
+        def replica_counts():
+            return [len(one["partition"]["replicas"]) for one in self.json_of("partition", "list", self.topic)["partitions"]]
+
+        self.assertEqual(replica_counts(), [3] * 4)
+
+    def test_a_drain_says_that_it_is_done_and_the_node_is_given_no_leadership(self):
+        self.create_topic()
+        self.addCleanup(self.flotilla, "node", "undrain", "2")
+        self.assertIn("node 2 is drained", self.flotilla("node", "drain", "2", "--watch").stderr)
+        self.assertIn("is drained", self.flotilla("partition", "transfer-leader", f"{self.topic}/0", "--to", "2", code=2).stderr)
+
+
 class LeaderlessTest(CommandLineScene):
     def test_lag_says_that_a_partition_has_no_leader(self):
         self.create_topic(replication_factor=1)

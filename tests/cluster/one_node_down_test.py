@@ -50,12 +50,22 @@ class OneNodeDownTest(ClusterTest):
         warning = f"warning: no leader for {self.topic}/0"
         for command in ("queue describe waiting", "queue jobs waiting", "queue list"):
             wait_until(f"{command} names the partition", lambda: warning in self.flotilla(command).stderr)
-        run = [cli(), "-b", self.addresses, "queue", "run", "waiting", "--topics", self.topic, "--until-empty", "--", "true"]
+        run = [cli(), "-b", self.addresses, "queue", "run", "waiting", "--topics", self.topic, "--", "true"]
         with spawn(["timeout", str(PATIENCE_S), *run], stderr=subprocess.PIPE, text=True) as worker:
             self.assertTrue(any(warning in line for line in worker.stderr))
             worker.terminate()
-        perf = [cli(), "-b", self.addresses, "perf", "produce", self.topic, "--count", "1", "--timeout", "1s"]
-        self.assertNotEqual(subprocess.run(perf, capture_output=True, timeout=25, check=False).returncode, 0)
+        perf = [cli(), "-b", self.addresses, "perf", "produce", self.topic, "--seconds", "1", "--buffer", "1MiB", "--timeout", "1s"]
+        failed = subprocess.run(perf, capture_output=True, text=True, timeout=25, check=False)
+        self.assertNotEqual(failed.returncode, 0)
+        self.assertNotIn("CLOSED", failed.stdout + failed.stderr)
+
+    def test_describe_names_a_topic_of_a_queue_that_does_not_exist(self):
+        self.addresses = self.cluster.addresses()
+        self.create_topic()
+        said(self.flotilla(f"queue create typos --topics {self.topic},mial"))
+        self.assertIn('no topic matches "mial"', self.flotilla("queue describe typos").stderr)
+        said(self.flotilla("queue alter typos --remove-topics mial --yes"))
+        self.assertNotIn("mial", self.flotilla("queue describe typos").stderr)
 
 
 if __name__ == "__main__":

@@ -1,5 +1,7 @@
 #include "client/gateway/http/connection.h"
 
+#include <glog/logging.h>
+
 #include <algorithm>
 #include <array>
 #include <optional>
@@ -244,7 +246,11 @@ class HttpConnection {
 
 size_t SharedRequestMemory(const Settings& settings) {
   const size_t parse_bytes = kParseCopiesMax * settings.body_bytes_max;
-  return std::max(settings.request_memory_bytes, parse_bytes + settings.body_bytes_max) - parse_bytes;
+  const size_t needed_bytes = parse_bytes + settings.body_bytes_max;
+  LOG_IF(WARNING, settings.request_memory_bytes < needed_bytes)
+      << "event=http_request_memory_too_small configured_bytes=" << settings.request_memory_bytes << " effective_bytes=" << needed_bytes
+      << " advice=\"one request of http.max_body_size needs this much; raise http.request_memory or lower http.max_body_size\"";
+  return std::max(settings.request_memory_bytes, needed_bytes) - parse_bytes;
 }
 
 Task<void> ServeConnection(const ConnectionServices& services, Socket& socket, std::stop_token stop) {

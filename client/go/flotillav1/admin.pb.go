@@ -2709,6 +2709,8 @@ type ListMovesResponse struct {
 	Moves []*Move `protobuf:"bytes,1,rep,name=moves,proto3" json:"moves,omitempty"`
 	// Empty: that was the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
+	// Only in the first page: how many partitions of the cluster wait for a move to a new replication factor.
+	WaitingCount  int32 `protobuf:"varint,3,opt,name=waiting_count,json=waitingCount,proto3" json:"waiting_count,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2755,6 +2757,13 @@ func (x *ListMovesResponse) GetNextPageToken() string {
 		return x.NextPageToken
 	}
 	return ""
+}
+
+func (x *ListMovesResponse) GetWaitingCount() int32 {
+	if x != nil {
+		return x.WaitingCount
+	}
+	return 0
 }
 
 // A change of a partition's replicas that is under way.
@@ -3566,10 +3575,11 @@ const file_flotilla_v1_admin_proto_rawDesc = "" +
 	"\anode_id\x18\x01 \x01(\x05R\x06nodeId\x12\x1b\n" +
 	"\tpage_size\x18\x02 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x03 \x01(\tR\tpageToken\"d\n" +
+	"page_token\x18\x03 \x01(\tR\tpageToken\"\x89\x01\n" +
 	"\x11ListMovesResponse\x12'\n" +
 	"\x05moves\x18\x01 \x03(\v2\x11.flotilla.v1.MoveR\x05moves\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\x9d\x03\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12#\n" +
+	"\rwaiting_count\x18\x03 \x01(\x05R\fwaitingCount\"\x9d\x03\n" +
 	"\x04Move\x127\n" +
 	"\tpartition\x18\x01 \x01(\v2\x19.flotilla.v1.PartitionRefR\tpartition\x12\x1e\n" +
 	"\vto_node_ids\x18\x02 \x03(\x05R\ttoNodeIds\x12\"\n" +

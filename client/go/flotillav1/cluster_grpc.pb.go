@@ -137,7 +137,7 @@ type ClusterServiceClient interface {
 	// Hands the leadership of the metadata or of a partition to another replica, and waits until that one
 	// leads. Nothing that was acknowledged is lost; writes pause for some milliseconds.
 	//
-	// Errors: NODE_NOT_FOUND, INVALID_ARGUMENT (no voter there), NOT_CAUGHT_UP, CONFIGURATION_PENDING,
+	// Errors: NODE_NOT_FOUND, INVALID_ARGUMENT (no voter there, or it is drained), NOT_CAUGHT_UP, CONFIGURATION_PENDING,
 	// NO_LEADER, TOPIC_NOT_FOUND, PARTITION_NOT_FOUND, OUTCOME_UNKNOWN. Retry: safe with `to_node_id`; without it
 	// the leadership may move twice.
 	TransferLeadership(ctx context.Context, in *TransferLeadershipRequest, opts ...grpc.CallOption) (*TransferLeadershipResponse, error)
@@ -458,7 +458,7 @@ type ClusterServiceServer interface {
 	// Hands the leadership of the metadata or of a partition to another replica, and waits until that one
 	// leads. Nothing that was acknowledged is lost; writes pause for some milliseconds.
 	//
-	// Errors: NODE_NOT_FOUND, INVALID_ARGUMENT (no voter there), NOT_CAUGHT_UP, CONFIGURATION_PENDING,
+	// Errors: NODE_NOT_FOUND, INVALID_ARGUMENT (no voter there, or it is drained), NOT_CAUGHT_UP, CONFIGURATION_PENDING,
 	// NO_LEADER, TOPIC_NOT_FOUND, PARTITION_NOT_FOUND, OUTCOME_UNKNOWN. Retry: safe with `to_node_id`; without it
 	// the leadership may move twice.
 	TransferLeadership(context.Context, *TransferLeadershipRequest) (*TransferLeadershipResponse, error)

@@ -214,6 +214,8 @@ const (
 	QueueNoticeKind_QUEUE_NOTICE_KIND_TOPIC_MISSING QueueNoticeKind = 5
 	// Only in GetQueue: an open transaction holds back unread records.
 	QueueNoticeKind_QUEUE_NOTICE_KIND_OPEN_TRANSACTION QueueNoticeKind = 6
+	// Only in Take: a partition cannot be read, usually because it has no leader. Its jobs wait.
+	QueueNoticeKind_QUEUE_NOTICE_KIND_PARTITION_UNAVAILABLE QueueNoticeKind = 7
 )
 
 // Enum value maps for QueueNoticeKind.
@@ -226,15 +228,17 @@ var (
 		4: "QUEUE_NOTICE_KIND_NOT_RECEIVABLE",
 		5: "QUEUE_NOTICE_KIND_TOPIC_MISSING",
 		6: "QUEUE_NOTICE_KIND_OPEN_TRANSACTION",
+		7: "QUEUE_NOTICE_KIND_PARTITION_UNAVAILABLE",
 	}
 	QueueNoticeKind_value = map[string]int32{
-		"QUEUE_NOTICE_KIND_UNSPECIFIED":          0,
-		"QUEUE_NOTICE_KIND_JOBS_LOST":            1,
-		"QUEUE_NOTICE_KIND_FULL":                 2,
-		"QUEUE_NOTICE_KIND_DEAD_LETTERS_BLOCKED": 3,
-		"QUEUE_NOTICE_KIND_NOT_RECEIVABLE":       4,
-		"QUEUE_NOTICE_KIND_TOPIC_MISSING":        5,
-		"QUEUE_NOTICE_KIND_OPEN_TRANSACTION":     6,
+		"QUEUE_NOTICE_KIND_UNSPECIFIED":           0,
+		"QUEUE_NOTICE_KIND_JOBS_LOST":             1,
+		"QUEUE_NOTICE_KIND_FULL":                  2,
+		"QUEUE_NOTICE_KIND_DEAD_LETTERS_BLOCKED":  3,
+		"QUEUE_NOTICE_KIND_NOT_RECEIVABLE":        4,
+		"QUEUE_NOTICE_KIND_TOPIC_MISSING":         5,
+		"QUEUE_NOTICE_KIND_OPEN_TRANSACTION":      6,
+		"QUEUE_NOTICE_KIND_PARTITION_UNAVAILABLE": 7,
 	}
 )
 
@@ -2989,7 +2993,7 @@ const file_flotilla_v1_queue_proto_rawDesc = "" +
 	"\rOutcomeResult\x12\x1e\n" +
 	"\x1aOUTCOME_RESULT_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16OUTCOME_RESULT_APPLIED\x10\x01\x12\x18\n" +
-	"\x14OUTCOME_RESULT_STALE\x10\x02*\x90\x02\n" +
+	"\x14OUTCOME_RESULT_STALE\x10\x02*\xbd\x02\n" +
 	"\x0fQueueNoticeKind\x12!\n" +
 	"\x1dQUEUE_NOTICE_KIND_UNSPECIFIED\x10\x00\x12\x1f\n" +
 	"\x1bQUEUE_NOTICE_KIND_JOBS_LOST\x10\x01\x12\x1a\n" +
@@ -2997,7 +3001,8 @@ const file_flotilla_v1_queue_proto_rawDesc = "" +
 	"&QUEUE_NOTICE_KIND_DEAD_LETTERS_BLOCKED\x10\x03\x12$\n" +
 	" QUEUE_NOTICE_KIND_NOT_RECEIVABLE\x10\x04\x12#\n" +
 	"\x1fQUEUE_NOTICE_KIND_TOPIC_MISSING\x10\x05\x12&\n" +
-	"\"QUEUE_NOTICE_KIND_OPEN_TRANSACTION\x10\x06*\xad\x01\n" +
+	"\"QUEUE_NOTICE_KIND_OPEN_TRANSACTION\x10\x06\x12+\n" +
+	"'QUEUE_NOTICE_KIND_PARTITION_UNAVAILABLE\x10\a*\xad\x01\n" +
 	"\tJobStatus\x12\x1a\n" +
 	"\x16JOB_STATUS_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10JOB_STATUS_READY\x10\x01\x12\x18\n" +

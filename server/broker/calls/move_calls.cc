@@ -10,6 +10,7 @@
 #include "server/broker/limits.h"
 #include "server/broker/messages/describe.h"
 #include "server/broker/messages/paging.h"
+#include "server/metadata/replication.h"
 
 namespace flotilla::broker {
 namespace {
@@ -23,6 +24,15 @@ bool Touches(const metadata::Partition& partition, NodeId node) {
   const std::vector<NodeId> left = NodesLeft(partition);
   return std::find(left.begin(), left.end(), node) != left.end() ||
          std::any_of(arriving.begin(), arriving.end(), [node](const ReplicaId& replica) { return replica.node == node; });
+}
+
+int32_t CountWaiting(const metadata::Image& image) {
+  int32_t count = 0;
+  image.topics.ForEach([&](const Uuid&, const metadata::Shared<metadata::Topic>& topic) {
+    if (topic->shelved) return;
+    for (const auto& partition : topic->partitions) count += !partition->movement && NeedsResizing(image, *topic, *partition) ? 1 : 0;
+  });
+  return count;
 }
 
 }  // namespace
@@ -112,6 +122,7 @@ Reply<v1::ListMovesResponse> MoveCalls::List(PendingCall call, const v1::ListMov
     if (name > page.after) rows.emplace(name, group);
   });
   v1::ListMovesResponse start;
+  if (page.after.empty()) start.set_waiting_count(CountWaiting(member_.image()));
   if (rows.size() > page.size) {
     rows.erase(std::next(rows.begin(), static_cast<ptrdiff_t>(page.size)), rows.end());
     start.set_next_page_token(TokenAfter(rows.rbegin()->first));

@@ -263,8 +263,13 @@ Reply<v1::TransferLeadershipResponse> PartitionCalls::TransferTo(PendingCall cal
     for (const ReplicaId& voter : core->configuration().voters) {
       if (voter.node.value() == static_cast<uint64_t>(request.to_node_id())) target = voter;
     }
+    FLOTILLA_ASSIGN_OR_RETURN(const metadata::Node* node, FindNode(request.to_node_id(), member_.image()));
+    if (node->mode != metadata::NodeMode::kActive && node->id != member_.self) {
+      return WrongField("to_node_id",
+                        "node " + std::to_string(request.to_node_id()) +
+                            " is drained or being decommissioned, and would give the leadership away at once; choose another");
+    }
     if (!target.valid()) {
-      FLOTILLA_RETURN_IF_ERROR(FindNode(request.to_node_id(), member_.image()).status());
       return WrongField("to_node_id",
                         "node " + std::to_string(request.to_node_id()) + " has no voting replica of it; choose one of its replicas");
     }

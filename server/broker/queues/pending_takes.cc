@@ -293,11 +293,12 @@ void PendingTakes::Respond(PendingCall call, queues::Queue* queue, std::string j
   if (queue != nullptr && !call.cancelled()) {
     ReportLostJobs(*queue, take);
     AddQueueConditions(*queue, around_.dead_letters, take.response.mutable_notices());
+    std::string unavailable = reader_.UnavailableText(*queue, take.line->second.topics.ids);
+    if (!unavailable.empty()) AddTakeNotice(v1::QUEUE_NOTICE_KIND_PARTITION_UNAVAILABLE, std::move(unavailable), &take.response);
   }
   if (!take.removed_topics.empty()) AddTakeNotice(v1::QUEUE_NOTICE_KIND_TOPIC_MISSING, take.removed_topics, &take.response);
   if (const std::optional<std::string>& missing = take.line->second.topics.missing) {
-    AddTakeNotice(v1::QUEUE_NOTICE_KIND_TOPIC_MISSING,
-                  "no topic matches " + Quoted(*missing) + " yet; the queue reads it once it is created", &take.response);
+    AddTakeNotice(v1::QUEUE_NOTICE_KIND_TOPIC_MISSING, MissingTopicText(*missing), &take.response);
   }
   take.response.AppendToString(&jobs);
   const bool confirm = take.needs_confirmation && deliveries.empty();

@@ -111,16 +111,6 @@ Status CheckNewDeadLetterTopic(const queues::Queue& queue, const v1::AlterQueueR
   return stays_subscribed ? OwnTopicForDeadLetters(name) : Status();
 }
 
-bool SeesSubscription(const MemberContext& member, const std::string& principal, const std::string& text) {
-  if (!member.authorizer.Enforces(principal)) return true;
-  if (!IsTopicPrefix(text)) return security::Sees(member.image(), principal, security::Kind::kTopic, text);
-  const security::Need need{.action = security::Action::kDescribe,
-                            .kind = security::Kind::kTopic,
-                            .name = text.substr(0, text.size() - 1),
-                            .extent = security::Extent::kSome};
-  return security::Judge(member.image(), principal, need).allowed;
-}
-
 Result<queues::ImportedPartition> ResolveImported(const metadata::Image& image, const std::string& topic, uint32_t partition) {
   const Result<const metadata::Topic*> found = metadata::SelectTopic({.topic_namespace = "", .name = topic, .id = {}}, image);
   if (!found.ok()) return found.status();
@@ -306,7 +296,7 @@ void QueueAdmin::Export(const ExportQueueCall& call, Coordinator& coordinator) {
   });
   state.clear_subscription();
   for (const std::string& text : queue->subscription()) {
-    if (SeesSubscription(member_, principal, text)) state.add_subscription(text);
+    if (SeesSubscription(principal, text)) state.add_subscription(text);
   }
   Respond(call, coordinator, response);
 }
@@ -343,6 +333,16 @@ void QueueAdmin::ImportSynced(const ImportQueueCall& call, Coordinator& coordina
   *imported = true;
   dead_letters_.OnAltered(*coordinator.queues().Find(state.queue()));
   context_.delivery.EndTakes(coordinator.group(), state.queue());
+}
+
+bool QueueAdmin::SeesSubscription(const std::string& principal, const std::string& text) const {
+  if (!member_.authorizer.Enforces(principal)) return true;
+  if (!IsTopicPrefix(text)) return security::Sees(member_.image(), principal, security::Kind::kTopic, text);
+  const security::Need need{.action = security::Action::kDescribe,
+                            .kind = security::Kind::kTopic,
+                            .name = text.substr(0, text.size() - 1),
+                            .extent = security::Extent::kSome};
+  return security::Judge(member_.image(), principal, need).allowed;
 }
 
 }  // namespace flotilla::broker

@@ -63,6 +63,8 @@ class QueueAdmin {
   void Refuse(PendingCall call, Coordinator& coordinator, const Status& error) { coordinator.WhenConfirmed(call.BytesResponder(error)); }
   // Null: the topic is deleted, or the caller may not describe it.
   const metadata::Topic* VisibleTopic(const std::string& principal, const Uuid& id) const;
+  // `text` is a name or a prefix.
+  bool SeesSubscription(const std::string& principal, const std::string& text) const;
   SourceTopics VisibleSources(const std::string& principal, const queues::Queue& queue) const;
   Status CheckInactive(Coordinator& coordinator, const queues::Queue& queue) const;
   void RedriveScanned(const RedriveQueueCall& call, Coordinator& coordinator, const LagScan& scan);

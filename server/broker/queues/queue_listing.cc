@@ -9,6 +9,7 @@
 #include "server/broker/queues/queue_admin.h"
 #include "server/broker/queues/queue_counts.h"
 #include "server/broker/queues/queue_notices.h"
+#include "server/broker/queues/topic_follower.h"
 #include "server/security/permission.h"
 
 namespace flotilla::broker {
@@ -90,6 +91,12 @@ void QueueAdmin::Describe(const GetQueueCall& call, Coordinator& coordinator, co
   }
   *response.mutable_counts() = DescribeJobCounts(sum);
   AddQueueConditions(*queue, dead_letters_, response.mutable_notices());
+  for (const std::string& text : queue->subscription()) {
+    if (!MatchQueueTopics(member_.image(), {text}, queue->dead_letter_topic()).missing || !SeesSubscription(principal, text)) continue;
+    v1::QueueNotice& notice = *response.add_notices();
+    notice.set_kind(v1::QUEUE_NOTICE_KIND_TOPIC_MISSING);
+    notice.set_message(MissingTopicText(text) + "; to remove it: flotilla queue alter " + name + " --remove-topics " + Quoted(text));
+  }
   if (request.jobs_max() != 0) *response.mutable_unfinished() = ListJobs(*queue, request, VisibleSources(principal, *queue));
   response.set_waiting_takes(static_cast<int32_t>(context_.delivery.WaitingTakes(coordinator.group(), name)));
   response.set_coordinator_node_id(static_cast<int32_t>(member_.self.value()));

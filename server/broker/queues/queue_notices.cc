@@ -37,6 +37,10 @@ void AddQueueConditions(const queues::Queue& queue, const DeadLetterWriter& dead
                     notices);
 }
 
+std::string MissingTopicText(const std::string& name_or_prefix) {
+  return "no topic matches " + Quoted(name_or_prefix) + " yet; the queue reads it once it is created";
+}
+
 void AddOpenTransactionNotice(const std::string& topic, uint64_t offsets, google::protobuf::RepeatedPtrField<v1::QueueNotice>* notices) {
   if (offsets == 0) return;
   AddQueueCondition(v1::QUEUE_NOTICE_KIND_OPEN_TRANSACTION,

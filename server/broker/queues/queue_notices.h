@@ -18,6 +18,8 @@ class DeadLetterWriter;
 void AddQueueConditions(const queues::Queue& queue, const DeadLetterWriter& dead_letters,
                         google::protobuf::RepeatedPtrField<v1::QueueNotice>* notices);
 
+std::string MissingTopicText(const std::string& name_or_prefix);
+
 // Adds nothing if `offsets` is 0.
 void AddOpenTransactionNotice(const std::string& topic, uint64_t offsets, google::protobuf::RepeatedPtrField<v1::QueueNotice>* notices);
 

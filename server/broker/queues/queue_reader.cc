@@ -6,6 +6,7 @@
 
 #include "server/broker/coordinators/request_rules.h"
 #include "server/broker/limits.h"
+#include "server/broker/routing/retry.h"
 #include "server/metadata/config_schema.h"
 
 namespace flotilla::broker {
@@ -350,6 +351,7 @@ void QueueReader::OnLoaded(const queues::SourceKey& key, Fetch Partition::* slot
   Fetch& fetch = partition.*slot;
   fetch.ticket = 0;
   NoteLogStart(key, partition, loaded.log_start);
+  partition.failure = loaded.status.reason() == Reason::kOffsetOutOfRange ? Status() : loaded.status;
   const bool is_ahead = slot == &Partition::ahead;
   if (is_ahead) {
     partition.end = loaded.at_end ? std::optional(loaded.next) : std::nullopt;
@@ -376,6 +378,22 @@ bool QueueReader::IsProbing(const Topics& topics) const {
   return std::any_of(partitions_.begin(), partitions_.end(), [this, &topics](const auto& each) {
     return each.second.ahead.kind == FetchKind::kProbe && IsRecent(each.second.ahead) && topics.contains(each.first.topic);
   });
+}
+
+// Workers log a text once, so it leaves out the failure's own, which varies.
+std::string QueueReader::UnavailableText(const queues::Queue& queue, const Topics& topics) const {
+  if (queue.full()) return "";  // it sends no fetch that would show a recovery
+  for (const auto& [key, partition] : partitions_) {
+    const metadata::Topic* topic = partition.failure.ok() || !topics.contains(key.topic) ? nullptr : TopicInUse(member_.image(), key.topic);
+    if (topic == nullptr) continue;
+    const bool leaderless = MayRetry(partition.failure, Idempotence::kReadOnly) || IsUnanswered(partition.failure);
+    const bool ordered =
+        queue.settings().order() == v1::QUEUE_ORDER_KEY && !key.redriven() && KeysMovedAtMillis(member_.image(), key.topic) != 0;
+    return (leaderless ? "no leader for " : "cannot read ") +
+           (key.redriven() ? "the dead letters of " + topic->name : topic->name + "/" + std::to_string(key.partition)) +
+           " (see `flotilla cluster health`): its jobs wait" + (ordered ? ", and others of the topic may, to keep the order per key" : "");
+  }
+  return "";
 }
 
 bool QueueReader::TakeRetryDue() {

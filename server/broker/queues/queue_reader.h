@@ -15,6 +15,7 @@
 #include <map>
 #include <optional>
 #include <set>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -55,6 +56,8 @@ class QueueReader {
   bool IsLoading(const Topics& topics, uint64_t end_check) const;
   // Whether the first fetch after a pause, or that of an end check, has just been sent for one of the topics.
   bool IsProbing(const Topics& topics) const;
+  // A notice about the first partition of the topics whose last fetch has failed. Empty: there is none.
+  std::string UnavailableText(const queues::Queue& queue, const Topics& topics) const;
   // Whether a backoff has ended since the last call.
   bool TakeRetryDue();
 
@@ -81,6 +84,7 @@ class QueueReader {
     Fetch ahead = {};   // of unread records
     Fetch reload = {};  // of the record of a ready job
     Offset log_start = {};
+    Status failure = {};  // of the last fetch, unless its offset was out of range
     // What the last fetch ahead has found. `end` is set if it reached the last stable offset.
     std::optional<Offset> end = {};
     uint64_t end_check = 0;
