@@ -55,6 +55,21 @@ uint32_t RecordChecksum(const Batch& batch, int64_t offset) {
   return record.ParseFromArray(walk.bytes().data(), static_cast<int>(walk.bytes().size())) ? crc32c::Value(record.SerializeAsString()) : 0;
 }
 
+bool DivergenceCheck::Matches(const Chunk& chunk) const {
+  if (chunk.batches.empty() || chunk.batches.front().base_offset > last_record->offset) return compacted;
+  const Batch& batch = chunk.batches.front();
+  if (by_content) return RecordChecksum(batch, last_record->offset) == last_record->crc32c;
+  return batch.append_timestamp_ms == last_record->append_timestamp_ms;
+}
+
+void DivergenceCheck::Advance(const Chunk& chunk) {
+  if (chunk.batches.empty()) return;
+  const Batch& batch = chunk.batches.back();
+  const int64_t offset = batch.end_offset() - 1;
+  last_record = {
+      .offset = offset, .append_timestamp_ms = batch.append_timestamp_ms, .crc32c = by_content ? RecordChecksum(batch, offset) : 0};
+}
+
 Result<Batch> SliceBatch(const Batch& batch, int64_t first_offset, int64_t end_offset) {
   const int64_t first = std::max(first_offset, batch.base_offset);
   const int64_t end = std::min(end_offset, batch.end_offset());

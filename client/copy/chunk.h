@@ -4,6 +4,7 @@
 #include <compare>
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -49,6 +50,19 @@ struct RecordMark {
   int64_t offset = 0;
   int64_t append_timestamp_ms = 0;
   uint32_t crc32c = 0;  // of the serialized record; 0 where only the append time is compared
+};
+
+// A source that has lost records reuses their offsets. So whoever starts or resumes reading first compares the last record that was copied
+// with the source's, and stops at a DIVERGED hole if they differ.
+struct DivergenceCheck {
+  bool by_content = false;                     // else by append time
+  bool compacted = false;                      // a record that the source lacks proves nothing
+  std::optional<RecordMark> last_record = {};  // absent: the sink has none
+
+  // `chunk` starts at the offset of the last record.
+  bool Matches(const Chunk& chunk) const;
+  // `chunk` has been copied.
+  void Advance(const Chunk& chunk);
 };
 
 // The bytes of its batches, and a fixed overhead for each.

@@ -41,19 +41,6 @@ ChunkInFlight SummarizeChunk(const Chunk& chunk) {
   return summary;
 }
 
-RecordMark MarkOf(const Batch& batch, int64_t offset, const DivergenceCheck& check) {
-  return {
-      .offset = offset, .append_timestamp_ms = batch.append_timestamp_ms, .crc32c = check.by_content ? RecordChecksum(batch, offset) : 0};
-}
-
-// `chunk` starts at the offset of the last record.
-bool HasLastRecord(const Chunk& chunk, const DivergenceCheck& check) {
-  const RecordMark& copied = *check.last_record;
-  if (chunk.batches.empty() || chunk.batches.front().base_offset > copied.offset) return check.compacted;
-  const RecordMark found = MarkOf(chunk.batches.front(), copied.offset, check);
-  return check.by_content ? found.crc32c == copied.crc32c : found.append_timestamp_ms == copied.append_timestamp_ms;
-}
-
 }  // namespace
 
 class Engine::Impl {
@@ -253,6 +240,7 @@ class Engine::Impl {
     const int64_t skip_to = std::min(run.job.skip_to_offset, run.stop_offset());
     if (run.job.skip_from_offset <= end_offset && end_offset < skip_to) Write(run, {.first_offset = end_offset, .end_offset = skip_to});
     if (run.read_offset >= run.stop_offset()) return FinishIfDrained(run);
+    run.job.from.check = run.job.check;
     reader_.Open(run.cursor, run.job.from, run.read_offset);
     ++reading_;
     run.stage = Stage::kCopying;
@@ -305,7 +293,7 @@ class Engine::Impl {
   void OnProbeRead(Run& run, const ReadEvent& event) {
     if (!event.chunk && !event.hole && (event.error.ok() || event.retrying)) return;
     StopReading(run);
-    if (event.chunk ? !HasLastRecord(*event.chunk, *run.job.check) : event.hole && event.hole->kind() == v1::COPY_HOLE_KIND_DIVERGED) {
+    if (event.chunk ? !run.job.check->Matches(*event.chunk) : event.hole && event.hole->kind() == v1::COPY_HOLE_KIND_DIVERGED) {
       run.progress.state = JobState::kHole;
       run.progress.hole.set_kind(v1::COPY_HOLE_KIND_DIVERGED);
       run.progress.hole.set_partition(run.job.from.partition);
@@ -348,10 +336,7 @@ class Engine::Impl {
     const int64_t end_offset = std::min(chunk.end_offset, run.stop_offset());
     Result<Chunk> slice = SliceChunk(std::move(chunk), run.read_offset, end_offset);
     if (!slice.ok()) return slice.error();
-    if (run.job.check && !slice->batches.empty()) {
-      const Batch& last = slice->batches.back();
-      run.job.check->last_record = MarkOf(last, last.end_offset() - 1, *run.job.check);
-    }
+    if (run.job.check) run.job.check->Advance(*slice);
     Write(run, *std::move(slice));
     return {};
   }

@@ -20,14 +20,6 @@ namespace flotilla::copy {
 
 using JobId = uint64_t;
 
-// A source that has lost records reuses their offsets. So whenever a job starts or resumes reading, it first compares the last record that
-// it has copied with the source's, and stops at a DIVERGED hole if they differ.
-struct DivergenceCheck {
-  bool by_content = false;                     // else by append time
-  bool compacted = false;                      // a record that the source lacks proves nothing
-  std::optional<RecordMark> last_record = {};  // absent: the sink has none
-};
-
 // The copying of one partition.
 struct Job {
   ReadFrom from;

@@ -119,6 +119,9 @@ class FlotillaReader final : public Reader {
     MonotonicTime probe_at = {};
     bool probing = false;
     bool suspect = false;  // it may have failed a whole subscription, and joins none until a probe succeeds
+    bool checked = false;  // its subscription has delivered the last record
+
+    const RecordMark* last_record() const { return from.check && from.check->last_record ? &*from.check->last_record : nullptr; }
   };
   struct Subscription {
     std::string address;
@@ -170,7 +173,10 @@ class FlotillaReader final : public Reader {
         if (full || !subscription.cursors.try_emplace({from.topic.name, from.partition}, id).second) rest.push_back(id);
       }
       const CallId call = calls_.OpenStream(address, kReaderSubscribeMethod, SubscribeRequestOf(subscription).SerializeAsString());
-      for (const auto& [name, id] : subscription.cursors) cursors_.at(id).subscription = call;
+      for (const auto& [name, id] : subscription.cursors) {
+        cursors_.at(id).subscription = call;
+        cursors_.at(id).checked = cursors_.at(id).last_record() == nullptr;
+      }
       subscriptions_.emplace(call, std::move(subscription));
       ids = std::move(rest);
     }
@@ -186,7 +192,7 @@ class FlotillaReader final : public Reader {
       v1::SubscribeTopic& topic = *request.add_topics();
       *topic.mutable_topic() = TopicRefOf(cursor.from.topic);
       topic.add_partitions(cursor.from.partition);
-      topic.mutable_start()->set_offset(cursor.offset);
+      topic.mutable_start()->set_offset(cursor.last_record() != nullptr ? cursor.last_record()->offset : cursor.offset);
       topic.set_read_since_ms(cursor.from.read_since_ms);
     }
     return request;
@@ -237,11 +243,27 @@ class FlotillaReader final : public Reader {
     const Result<client::FetchedMessage> fetched = client::ParseFetchedPartition(PartOfMessage(message, walk.bytes()), /*verify_crc=*/true);
     if (!fetched.ok()) return FailSubscription(arrival.call, fetched.error());
     const auto cursor = subscription.cursors.find({fetched->topic, fetched->partition});
-    if (cursor != subscription.cursors.end()) return OnFetched(cursor->second, *fetched);
+    if (cursor != subscription.cursors.end()) return OnSubscribed(cursor->second, *fetched);
     subscription.discarded_bytes += message.size();
     if (subscription.discarded_bytes < kReaderDiscardedBytesMax) return;
     Unsubscribe(arrival.call);
     maintain_at_ = {};
+  }
+
+  void OnSubscribed(CursorId id, const client::FetchedMessage& message) {
+    Cursor& cursor = cursors_.at(id);
+    if (const RecordMark* last = cursor.last_record(); !cursor.checked && last != nullptr && message.next_offset > last->offset) {
+      const Result<Chunk> overlap = ChunkOfFetched(message, last->offset);
+      cursor.checked = true;
+      if (overlap.ok() && !cursor.from.check->Matches(*overlap)) {
+        v1::CopyHole hole;
+        hole.set_kind(v1::COPY_HOLE_KIND_DIVERGED);
+        hole.set_partition(cursor.from.partition);
+        events_.push_back({.cursor = id, .hole = std::move(hole)});
+        return Close(id);
+      }
+    }
+    OnFetched(id, message);
   }
 
   void OnSubscriptionEvent(CallId call, const Bytes& message) {
@@ -264,6 +286,11 @@ class FlotillaReader final : public Reader {
       const Error error = Error::From(event.partition_error().error());
       const std::optional<int64_t> reached = error.reason() == "OFFSET_OUT_OF_RANGE" ? OffsetInError(error, "offset") : std::nullopt;
       if (reached > failed.offset) SkipTo(id, *reached);
+      // A record that was trimmed, or that lies before a removed tombstone, cannot be read again.
+      if (const RecordMark* last = failed.last_record()) {
+        const std::optional<v1::CopyHole> hole = HoleOfReadError(error, failed.from.partition, last->offset);
+        if (hole && hole->kind() != v1::COPY_HOLE_KIND_DIVERGED) failed.from.check->last_record.reset();
+      }
       subscriptions_.at(call).cursors.erase(cursor);
       failed.subscription = 0;
       Suspect(failed);
@@ -324,8 +351,8 @@ class FlotillaReader final : public Reader {
           failure.ok() ? client::ParseFetchedPartition(partitions[i], /*verify_crc=*/true) : Result<client::FetchedMessage>(failure);
       const Error error = fetched.ok() ? fetched->error : fetched.error();
       cursor->second.suspect = cursor->second.suspect && !error.ok();
-      if (error.ok()) OnFetched(probed[i].id, *fetched);
-      else OnReadError(probed[i].id, error);
+      if (!error.ok()) OnReadError(probed[i].id, error);
+      else if (fetched->batches.empty() || !cursor->second.from.check) OnFetched(probed[i].id, *fetched);
     }
   }
 
@@ -342,6 +369,7 @@ class FlotillaReader final : public Reader {
         events_.push_back({.cursor = id, .error = chunk.error()});
         return Close(id);
       }
+      if (cursor.from.check) cursor.from.check->Advance(*chunk);
       event.chunk = *std::move(chunk);
       cursor.offset = message.next_offset;
       cursor.probe_at = client_.clock().Now() + kReaderProbeAfterIdle;
