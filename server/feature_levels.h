@@ -57,6 +57,7 @@ inline constexpr Feature kOffsetLeaderEpochs{9, "Committed offsets have a leader
 inline constexpr Feature kPurgedTopics{9, "A new coordinator of a group or a queue never reads a purged topic again."};
 inline constexpr Feature kKeyOrderAcrossPartitions{9, "A queue keeps the order per key when partitions are added to a topic."};
 inline constexpr Feature kRevisionMin{9, "The setting revision_min: fencing tokens and revisions grow across a restore or a promotion."};
+inline constexpr Feature kSelfHealing{9, "The settings replace_wiped_nodes, replace_dead_nodes_ms and balance_on_join."};
 
 // Every feature, ordered by level.
 inline constexpr std::array kAll = {kBase,
@@ -90,7 +91,8 @@ inline constexpr std::array kAll = {kBase,
                                     kOffsetLeaderEpochs,
                                     kPurgedTopics,
                                     kKeyOrderAcrossPartitions,
-                                    kRevisionMin};
+                                    kRevisionMin,
+                                    kSelfHealing};
 
 inline constexpr uint32_t kLowestLevel = kAll.front().level;
 inline constexpr uint32_t kHighestLevel = kAll.back().level;

@@ -45,12 +45,12 @@ std::string FirstAdministratorsKey(Session& session) {
   return key.ok() ? *key : "";
 }
 
-int Init(Session& session, const v1::InitClusterRequest& request) {
+int Init(Session& session, const v1::InitClusterRequest& request, bool no_admin) {
   v1::InitClusterResponse response;
   // Not through whatever broker answers: the nodes that are named become the cluster, and the first one speaks for them.
   const client::Error error = Found(session, request, &response);
   if (!error.ok()) return session.interrupted() ? kExitInterrupted : session.Fail(error);
-  const std::string key = request.validate_only() || response.already_initialized() ? "" : FirstAdministratorsKey(session);
+  const std::string key = no_admin || request.validate_only() || response.already_initialized() ? "" : FirstAdministratorsKey(session);
   if (session.json() && key.empty()) return session.PrintJson(response), kExitOk;
   if (session.json()) {
     session.out() << R"({"admin_api_key":")" << key << "\"," << ToJson(response, false).substr(1) << "\n";
@@ -154,7 +154,9 @@ void AddClusterCommands(Command app, Session& session) {
       "--if-needed", [request] { request->set_if_needed(true); }, "Succeed if the cluster is already initialized");
   init.AddFlagCallback(
       "--dry-run", [request] { request->set_validate_only(true); }, "Validate the request, and change nothing");
-  init.OnParsed([&session, request] { session.action = [&session, request] { return Init(session, *request); }; });
+  auto no_admin = std::make_shared<bool>(false);
+  init.AddFlag("--no-admin", *no_admin, "Do not create the user admin, and so print no API key");
+  init.OnParsed([=, &session] { session.action = [=, &session] { return Init(session, *request, *no_admin); }; });
 
   const Command info = cluster.AddCommand("info", "Show the cluster id, version and feature level that the given broker reports");
   info.OnParsed([&session] { session.action = [&session] { return Info(session); }; });

@@ -26,6 +26,7 @@ struct GatewayConfig {
   std::optional<config::Address> advertise;
   int32_t broker_id = 0;
   std::string rack;
+  std::string listener_name;
   int32_t connections_max = 10'000;
   TlsSettings tls;
   bool insecure = false;

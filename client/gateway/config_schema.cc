@@ -125,6 +125,12 @@ Result<std::string> ParseHostName(const std::string& text) {
   return text;
 }
 
+Result<std::string> ParseListenerName(std::string_view text) {
+  constexpr size_t kBytesMax = 64;
+  if (text.size() > kBytesMax || !(text.empty() || IsMadeOf(text, "-_"))) return BadValue("write at most 64 letters, digits, - and _");
+  return cli::LowerCase(std::string(text));
+}
+
 Result<std::string> ParseOrigin(const std::string& text) {
   const size_t scheme_end = text.find("://");
   if (scheme_end == std::string::npos || !IsMadeOf(text.substr(0, scheme_end), "+-.") || !IsMadeOf(text.substr(scheme_end + 3), ".-_:[]")) {
@@ -170,7 +176,10 @@ std::vector<Setting> SettingsOf(GatewayConfig& target) {
        "The address at which clients reach this gateway. Default: kafka.listen."},
       {"kafka.broker_id", CountField(&target.broker_id, 0, std::numeric_limits<int32_t>::max()),
        "The broker id that clients see. 0: the cluster assigns one to the advertised address."},
-      {"kafka.rack", TextField(&target.rack), "The rack that clients see."},
+      {"kafka.rack", TextField(&target.rack),
+       "The rack of this gateway. Clients are sent to a gateway in the rack of a partition's preferred leader."},
+      {"kafka.listener_name", ParsedField(&target.listener_name, target.listener_name, &ParseListenerName),
+       "Clients see only the gateways with the same name, such as external. Use one name for each network of clients."},
       {"kafka.allow_anonymous", ParsedField(&target.allow_anonymous, "", &config::ParseBool),
        "Whether clients may skip authentication. Default: only without cluster.cert and cluster.api_key_file."},
       {"kafka.fetch_compression", ChoiceField(&own.fetch_compression, {"none", "lz4"}), "The compression of fetched batches: none or lz4."},

@@ -39,6 +39,16 @@ void CollectListener(http::MetricWriter& writer, const std::string& name, const 
                  static_cast<double>(counters.failed_handshakes));
 }
 
+void CollectRackBytes(http::MetricWriter& writer, const NodeRacks& racks) {
+  for (const auto& [traffic, bytes] : {std::pair{"produce", racks.produced()}, {"fetch", racks.fetched()}}) {
+    for (const auto& [rack, count] : {std::pair{"local", bytes.local}, {"remote", bytes.remote}}) {
+      writer.Counter("flotilla_gateway_rack_bytes_total",
+                     "Bytes produced to and fetched from the nodes. The rack is remote if the node is not in kafka.rack.",
+                     {{.name = "traffic", .value = traffic}, {.name = "rack", .value = rack}}, static_cast<double>(count));
+    }
+  }
+}
+
 }  // namespace
 
 Result<std::unique_ptr<Gateway>> Gateway::Open(EventLoop& loop, const GatewayConfig& settings) {
@@ -54,7 +64,7 @@ Gateway::Gateway(EventLoop& loop, GatewayConfig settings, client::ClientOptions 
     : loop_(loop),
       config_(std::move(settings)),
       client_(std::make_unique<client::Client>(std::move(client_options))),
-      nodes_(loop, *client_),
+      nodes_(loop, *client_, config_.rack),
       cluster_(loop, nodes_),
       metadata_(loop, cluster_),
       http_backend_(loop, cluster_, metadata_),
@@ -87,7 +97,7 @@ Status Gateway::OpenListeners() {
     FLOTILLA_RETURN_IF_ERROR(OpenListener(options, kafka_listener_));
     GatewayInfo self{.broker_id = config_.broker_id, .address = *config_.advertise, .rack = config_.rack};
     if (self.address.port == 0) self.address.port = kafka_listener_->address().port;
-    registry_ = std::make_unique<GatewayRegistry>(loop_, cluster_, std::move(self));
+    registry_ = std::make_unique<GatewayRegistry>(loop_, cluster_, std::move(self), config_.listener_name);
   }
   if (config_.http_listen) {
     const auto connections_max = static_cast<size_t>(config_.http_connections_max);
@@ -217,6 +227,7 @@ void Gateway::Collect(http::MetricWriter& writer) {
                  static_cast<double>(tls_->certificate_expiry_s()));
   }
   if (kafka_server_ != nullptr) kafka_server_->Collect(writer);
+  CollectRackBytes(writer, nodes_.racks());
   if (http_server_ != nullptr) http_server_->Collect(writer);
 }
 

@@ -27,8 +27,10 @@ class Pages {
   Page Answer(std::string_view method, std::string_view path, bool verbose) const;
 
  private:
+  using ChecksOf = std::vector<ReadinessCheck> (ReadinessSource::*)();
+
   Page Metrics() const;
-  Page Readiness(bool verbose) const;
+  Page Readiness(ChecksOf checks_of, bool verbose) const;
 
   const std::vector<MetricSource*> metrics_;
   const std::vector<ReadinessSource*> readiness_;

@@ -17,6 +17,8 @@ class ReadinessSource {
   virtual ~ReadinessSource() = default;
   // All of them, good and bad, always the same names. Any thread, and several at once; quick.
   virtual std::vector<ReadinessCheck> Checks() = 0;
+  // The same for a rolling restart: whether the next instance may be stopped.
+  virtual std::vector<ReadinessCheck> CatchUpChecks() { return Checks(); }
 };
 
 }  // namespace flotilla::http

@@ -38,6 +38,7 @@ flotilla_library(
     calls/scan_records.cc
     calls/topic_calls.cc
     calls/transaction_owners.cc
+    cluster/catch_up.cc
     cluster/cluster_clock.cc
     cluster/membership_calls.cc
     cluster/replica_mover.cc

@@ -22,6 +22,7 @@ struct NodeConfig {
   std::string name;  // filled in: the host's name when nothing was written
   std::string rack;
   std::string data_dir;
+  bool rejoin_when_removed = false;
   bool operator==(const NodeConfig&) const = default;
 };
 

@@ -54,6 +54,12 @@ constexpr std::array kKeys = {
         .default_text = "/var/lib/flotilla",
         .help = "The directory in which this node stores its data. It must be empty at the first start, and belongs to this node "
                 "afterwards."},
+    Key{.section = "node",
+        .name = "rejoin_when_removed",
+        .kind = BoolKey{[](Config& c) -> bool& { return c.node.rejoin_when_removed; }},
+        .default_text = "false",
+        .help = "Whether a node that the cluster has removed exits with 1 instead of 78, erases node.data_dir at its next start, and "
+                "joins as a new node. Stop such a node yourself after you have decommissioned it."},
 
     Key{.section = "cluster",
         .name = "name",

@@ -19,6 +19,7 @@
 #include "server/daemon/metrics.h"
 #include "server/daemon/node_security.h"
 #include "server/daemon/node_state_file.h"
+#include "server/daemon/removed_node.h"
 #include "server/daemon/ticker.h"
 #include "server/errors/refusal.h"
 #include "server/feature_levels.h"
@@ -142,6 +143,7 @@ Status RunningNode::Open(const std::function<void(const std::string&)>& progress
   Result<std::unique_ptr<NodeSecurity>> security = NodeSecurity::Start(config_, clock_);
   if (!security.ok()) return security.status();
   security_ = *std::move(security);
+  if (config_.node.rejoin_when_removed) FLOTILLA_RETURN_IF_ERROR(EraseIfRemoved(config_.node.data_dir));
   progress("starting: reading the store in " + config_.node.data_dir);
   FLOTILLA_RETURN_IF_ERROR(OpenStore());
   progress("starting: recovering " + std::to_string(store_->Groups().size()) + " Raft groups");
@@ -196,6 +198,7 @@ broker::BrokerOptions RunningNode::BrokerOptionsOf() const {
   options.cluster_name = config_.cluster.name;
   for (const config::Address& seed : config_.cluster.seeds) options.seeds.push_back(ToString(seed));
   options.bootstrap_single = config_.cluster.bootstrap == config::Bootstrap::kSingle;
+  options.tracks_catch_up = config_.listen.http.has_value();
   options.tick = config_.raft.tick;
   options.core.election_ticks = config_.raft.election_ticks();
   options.core.heartbeat_ticks = config_.raft.heartbeat_ticks();

@@ -28,8 +28,10 @@
 #include "server/daemon/metadata_recovery.h"
 #include "server/daemon/old_logs.h"
 #include "server/daemon/reload.h"
+#include "server/daemon/removed_node.h"
 #include "server/daemon/stopped_node.h"
 #include "server/daemon/version.h"
+#include "server/errors/refusal.h"
 
 namespace flotilla {
 namespace {
@@ -154,6 +156,7 @@ class Watch {
   Watch(Daemon& daemon, const ServiceManager& manager, const config::LoadedConfig& loaded, bool ends_with_terminal)
       : daemon_(daemon),
         manager_(manager),
+        node_(loaded.config.node),
         log_(loaded.config.log),
         reloader_(loaded),
         ends_with_terminal_(ends_with_terminal),
@@ -181,6 +184,7 @@ class Watch {
       if (const Status halted = daemon_.halted(); !halted.ok()) {
         LOG(ERROR) << "stopping reason=\"" << halted << '"';
         manager_.Status("stopping: " + std::string(halted.message()));
+        if (RefusalOf(halted) == Refusal::kNodeRemoved && node_.rejoin_when_removed) return PrepareToRejoin();
         if (IsForGood(halted)) return config::kExitBadConfig;
         daemon_.NoteFailure(halted);
         return kExitFailed;
@@ -189,6 +193,14 @@ class Watch {
   }
 
  private:
+  // The exit code makes the service manager start the node again.
+  int PrepareToRejoin() const {
+    const Status marked = MarkAsRemoved(node_.data_dir);
+    LOG_IF(WARNING, marked.ok()) << "the next start erases the data directory, and joins as a new node (node.rejoin_when_removed)";
+    LOG_IF(ERROR, !marked.ok()) << "cannot mark the data directory as removed: " << marked;
+    return kExitFailed;
+  }
+
   void Tell() {
     const std::string now = daemon_.status() + reload_;
     if (now == told_) return;
@@ -225,6 +237,7 @@ class Watch {
 
   Daemon& daemon_;
   const ServiceManager& manager_;
+  const config::NodeConfig node_;
   const config::LogConfig log_;
   const Reloader reloader_;
   const bool ends_with_terminal_;

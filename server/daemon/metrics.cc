@@ -166,6 +166,17 @@ void CollectTransactions(const broker::TransactionCounters& transactions, http::
   }
 }
 
+void CollectRacks(const broker::RackBytes& bytes, http::MetricWriter& writer) {
+  for (const auto& [traffic, counts] : {std::pair{"produce", bytes.produce}, {"fetch", bytes.fetch}, {"replication", bytes.replication}}) {
+    for (const auto& [rack, count] : {std::pair{"local", counts[0]}, {"remote", counts[1]}}) {
+      writer.Counter("flotilla_rack_bytes_total",
+                     "Bytes between this node and the leaders, for its clients (produce, fetch), and bytes that it sends for replication. "
+                     "The rack is remote if the other node is in another rack.",
+                     {{"traffic", traffic}, {"rack", rack}}, Number(count));
+    }
+  }
+}
+
 void CollectHeldBack(const broker::LogStats& logs, http::MetricWriter& writer) {
   for (const broker::LogStats::HeldBack& row : logs.held_back) {
     const http::Labels labels = {{"topic", row.topic}, {"partition", std::to_string(row.number)}};
@@ -274,6 +285,7 @@ void NodeMetrics::CollectBroker(http::MetricWriter& writer) const {
                  {}, Number(counters->dispatch.forwarded));
   writer.Counter("flotilla_forwarded_lost_total", "Number of forwarded requests whose response was lost because a connection broke.", {},
                  Number(counters->dispatch.broken));
+  CollectRacks(counters->rack_bytes, writer);
   for (const auto& [stage, times] : {std::pair{"queue", &counters->stages.queue}, std::pair{"replicate", &counters->stages.replicate},
                                      std::pair{"forward", &counters->stages.forward}}) {
     CollectStage(stage, Doubling(times->counts(), times->sum_micros()), writer);
@@ -404,6 +416,14 @@ std::vector<http::ReadinessCheck> NodeMetrics::Checks() {
           {.name = "running",
            .ok = !state.stopping && state.halted.ok(),
            .reason = state.stopping ? "about to stop" : std::string(state.halted.message())}};
+}
+
+std::vector<http::ReadinessCheck> NodeMetrics::CatchUpChecks() {
+  std::vector<http::ReadinessCheck> checks = Checks();
+  std::erase_if(checks, [](const http::ReadinessCheck& check) { return check.name != "storage" && check.name != "running"; });
+  const std::string obstacle = broker_.state().catch_up_obstacle;
+  checks.push_back({.name = "caught_up", .ok = obstacle.empty(), .reason = obstacle});
+  return checks;
 }
 
 }  // namespace flotilla

@@ -31,6 +31,7 @@ class NodeMetrics final : public http::MetricSource, public http::ReadinessSourc
   // Any thread.
   void ShowReload(bool ok) { reload_ok_.store(ok); }
   std::vector<http::ReadinessCheck> Checks() override;
+  std::vector<http::ReadinessCheck> CatchUpChecks() override;
 
  private:
   void CollectBroker(http::MetricWriter& writer) const;

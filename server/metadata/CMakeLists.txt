@@ -27,6 +27,7 @@ flotilla_library(
           dead_letter_topics.cc
           difference.cc
           founding.cc
+          healing.cc
           image.cc
           image_codec.cc
           compacted_topics.cc

@@ -28,6 +28,7 @@ std::string_view CleanupOf(const Topic& topic) { return ValueIn(topic.configs, k
 
 uint32_t LevelOf(std::string_view name, std::string_view value) {
   if (name == kDeadLettersOfSetting) return feature::kQueues.level;
+  if (name == "balance_on_join" || name.starts_with("replace_")) return feature::kSelfHealing.level;
   if (name == "revision_min") return feature::kRevisionMin.level;
   if (name.ends_with("compaction_lag_ms_min") || name.ends_with("compaction_lag_ms_max") || name.ends_with(kTimestampBehindMax)) {
     return feature::kCompactionLag.level;

@@ -24,6 +24,11 @@ constexpr int64_t kMiB = 1024 * 1024;
 constexpr int64_t kBatchBytesMax = 8 * kMiB - 40;
 
 constexpr std::array kKeys = {
+    ConfigKey{.name = "balance_on_join",
+              .scope = ConfigScope::kCluster,
+              .type = ConfigType::kBoolean,
+              .default_value = "false",
+              .doc = "Whether the cluster balances its replicas when a new node joins, within move_rate_bytes."},
     ConfigKey{.name = "batch_bytes_max",
               .scope = ConfigScope::kTopic,
               .type = ConfigType::kInteger,
@@ -133,6 +138,21 @@ constexpr std::array kKeys = {
               .max = 32 * kMiB,
               .doc = "The maximum size of a serialized record, in bytes. A request is limited to 8 MiB, so a larger record must be sent "
                      "compressed. For Kafka's clients it limits the compressed batch, as max.message.bytes does."},
+    ConfigKey{.name = "replace_dead_nodes_ms",
+              .scope = ConfigScope::kCluster,
+              .type = ConfigType::kInteger,
+              .default_value = "-1",
+              .min = 1000,
+              .max = kNoEnd,
+              .unlimited = true,
+              .doc = "How long a node may be dead before it is removed and its replicas are rebuilt on the others, in milliseconds. The "
+                     "others must have the disk space and the racks for them. -1 means never."},
+    ConfigKey{.name = "replace_wiped_nodes",
+              .scope = ConfigScope::kCluster,
+              .type = ConfigType::kBoolean,
+              .default_value = "false",
+              .doc = "Whether a node that joins with the name and the peer address of a dead node replaces that node: the dead node's "
+                     "replicas are rebuilt, and it is removed."},
     ConfigKey{.name = "retention_bytes",
               .scope = ConfigScope::kTopic,
               .type = ConfigType::kInteger,

@@ -4,6 +4,8 @@
 #include <limits>
 
 #include "server/errors/refusal.h"
+#include "server/metadata/balance.h"
+#include "server/metadata/healing.h"
 #include "server/metadata/limits.h"
 #include "server/metadata/node_rules.h"
 
@@ -133,6 +135,9 @@ Result<Decision> DecideRegistration(const RegisterNode& request, const Image& im
     decision.outcome.node = image.next_node;
   }
   decision.records.push_back(RegistrationOf(decision.outcome.node, description, context.now_ms));
+  if (known == nullptr && BalancesOnJoin(description, image)) {
+    decision.records.push_back(std::move(DecideBalanceStart({}, image, context)->records.front()));
+  }
   return decision;
 }
 

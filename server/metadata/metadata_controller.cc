@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "server/metadata/config_schema.h"
+#include "server/metadata/healing.h"
 #include "server/metadata/recovery.h"
 #include "server/metadata/replay.h"
 #include "server/metadata/voters.h"
@@ -218,6 +220,7 @@ void MetadataController::OnLeadership(const raft::StateMachine::Leadership& lead
                      .purge_scheduler = {},
                      .learners = {},
                      .since = now_,
+                     .began = clock_.Now(),
                      .plan_at = now_};
   liveness_.Begin();
 }
@@ -260,6 +263,7 @@ void MetadataController::Tick(raft::Tick now) {
   if (now_ < leading_->plan_at) return;
   leading_->plan_at = now_ + options_.plan_ticks;
   ForgetWhatIsGone();
+  ReplaceDeadNode();
   ChangeMembers();
   MendMoves();
   RegrowSurvivors();
@@ -316,6 +320,20 @@ void MetadataController::ForgetWhatIsGone() {
 }
 
 // --- what follows by itself: whatever is refused is planned again a second later
+
+void MetadataController::ReplaceDeadNode() {
+  const Image& image = *leading_->image;
+  HealingOptions options{.now_ms = clock_.WallMillis(), .observed_ms = (clock_.Now() - leading_->began) / std::chrono::milliseconds(1)};
+  const auto spare_percent = static_cast<uint64_t>(100 - IntegerOf(EffectiveSetting(image, "disk_warn_percent")));
+  for (const auto& [node, report] : leading_->reports) {
+    const uint64_t spare_bytes = std::max(report.disk_total_bytes / 100 * spare_percent, options_.disk_reserve_bytes);
+    options.free_bytes[node] = report.disk_free_bytes - std::min(report.disk_free_bytes, spare_bytes);
+  }
+  const std::optional<NodeId> node = PlanReplacement(image, leading_->sizes, options);
+  if (!node) return;
+  LOG(WARNING) << "replacing a dead node: node=" << *node << " reason=" << (IsWiped(*image.FindNode(*node), image) ? "wiped" : "timeout");
+  (void)Propose({ModeChangeOf(*node, NodeMode::kDecommissioning, options.now_ms)}, Waiting{}).ok();
+}
 
 void MetadataController::ChangeMembers() {
   leading_->learners.Look(log_.Learners(), now_);

@@ -166,6 +166,7 @@ class MetadataController final : public MetadataListener, public raft::ProposalS
     PurgeScheduler purge_scheduler;
     LearnerWatch learners;
     raft::Tick since = 0;
+    MonotonicTime began;
     raft::Tick plan_at = 0;
   };
 
@@ -179,6 +180,7 @@ class MetadataController final : public MetadataListener, public raft::ProposalS
   void ConcludeLiveness();
   void ConcludeFitness();
   void ForgetWhatIsGone();
+  void ReplaceDeadNode();
   void ChangeMembers();
   void MendMoves();
   void RegrowSurvivors();

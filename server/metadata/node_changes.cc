@@ -15,15 +15,6 @@
 namespace flotilla::metadata {
 namespace {
 
-Record ModeChangeOf(NodeId node, NodeMode mode, int64_t now_ms) {
-  Record out;
-  record::NodeModeChanged& record = *out.mutable_node_mode_changed();
-  record.set_node_id(node.value());
-  record.set_mode(RecordOf(mode));
-  record.set_changed_at_ms(now_ms);
-  return out;
-}
-
 Record RemovalOf(NodeId node) {
   Record out;
   out.mutable_node_removed()->set_node_id(node.value());
@@ -160,6 +151,15 @@ Status CheckMode(const ChangeNodeMode& request, const Node& node, const Image& i
 }
 
 }  // namespace
+
+Record ModeChangeOf(NodeId node, NodeMode mode, int64_t now_ms) {
+  Record out;
+  record::NodeModeChanged& record = *out.mutable_node_mode_changed();
+  record.set_node_id(node.value());
+  record.set_mode(RecordOf(mode));
+  record.set_changed_at_ms(now_ms);
+  return out;
+}
 
 Result<Decision> DecideNodeMode(const ChangeNodeMode& request, const Image& image, const Context& context) {
   FLOTILLA_RETURN_IF_ERROR(CheckInitialized(image));

@@ -27,6 +27,9 @@ struct ChangeNodeMode {
 // Back to active: moves off the node that are under way because of it are called off in the same batch.
 Result<Decision> DecideNodeMode(const ChangeNodeMode& request, const Image& image, const Context& context);
 
+// The record alone, without these checks.
+Record ModeChangeOf(NodeId node, NodeMode mode, int64_t now_ms);
+
 struct RemoveNode {
   NodeId node;
   bool validate_only = false;

@@ -16,7 +16,6 @@ namespace {
 
 constexpr char kRegistryRoot[] = "/flotilla.gateways";
 constexpr std::string_view kIdsPrefix = "/flotilla.gateways/ids/";
-constexpr std::string_view kLivePrefix = "/flotilla.gateways/live/";
 constexpr char kEpochKey[] = "/flotilla.gateways/epoch";
 // Clients are sent to a frozen gateway, or to one on a failed host, for this long. A session survives two lost renewals.
 constexpr int32_t kRegistrationTtlMs = 8'000;
@@ -46,10 +45,11 @@ std::optional<GatewayInfo> ParseRegistration(int32_t broker_id, const std::strin
   return GatewayInfo{.broker_id = broker_id, .address = *address, .rack = value.substr(std::min(space + 1, value.size()))};
 }
 
-GatewayRegistry::GatewayRegistry(EventLoop& loop, Cluster& cluster, GatewayInfo self)
+GatewayRegistry::GatewayRegistry(EventLoop& loop, Cluster& cluster, GatewayInfo self, const std::string& listener_name)
     : loop_(loop),
       cluster_(cluster),
       self_(std::move(self)),
+      live_prefix_(kRegistryRoot + (listener_name.empty() ? "/live/" : "/live-" + listener_name + "/")),
       call_options_{.timeout = kRegistryCallTimeout},
       live_(1, self_),
       log_limiter_(loop.clock()) {}
@@ -86,9 +86,11 @@ Task<void> GatewayRegistry::Maintain(std::stop_token stop) {
 }
 
 // Rendezvous hashing.
-const GatewayInfo& GatewayRegistry::Pick(std::string_view name, int32_t partition) const {
+const GatewayInfo& GatewayRegistry::Pick(std::string_view name, int32_t partition, std::string_view rack) const {
   const uint64_t key = Mix(uint64_t{crc32c::Value(name)} << 32 | static_cast<uint32_t>(partition));
-  const auto score = [key](const GatewayInfo& gateway) { return Mix(key ^ Mix(static_cast<uint64_t>(gateway.broker_id))); };
+  const auto score = [key, rack](const GatewayInfo& gateway) {
+    return std::pair(!rack.empty() && gateway.rack == rack, Mix(key ^ Mix(static_cast<uint64_t>(gateway.broker_id))));
+  };
   return *std::max_element(live_.begin(), live_.end(),
                            [&score](const GatewayInfo& a, const GatewayInfo& b) { return score(a) < score(b); });
 }
@@ -120,7 +122,7 @@ Task<client::Error> GatewayRegistry::ClaimBrokerId(Caller& caller) {
 Task<client::Error> GatewayRegistry::Refresh(Caller& caller) {
   const client::Error renewed = co_await RenewSession(caller);
   if (!renewed.ok()) co_return renewed;
-  const client::Result<Entries> entries = co_await Read(caller, kLivePrefix);
+  const client::Result<Entries> entries = co_await Read(caller, live_prefix_);
   if (!entries.ok()) co_return entries.error();
   SetPeers(*entries);
   // A key from before a restart belongs to the old session, and is replaced.
@@ -171,7 +173,7 @@ Task<client::Error> GatewayRegistry::RenewSession(Caller& caller) {
 
 Task<client::Error> GatewayRegistry::PutLiveKey(Caller& caller) {
   v1::PutRequest request;
-  request.set_key(RegistryKey(kLivePrefix, self_.broker_id));
+  request.set_key(RegistryKey(live_prefix_, self_.broker_id));
   request.set_value(config::ToString(self_.address) + (self_.rack.empty() ? "" : " ") + self_.rack);
   request.set_session(session_);
   v1::PutResponse response;

@@ -4,6 +4,7 @@
 //
 //   /flotilla.gateways/ids/ID    persistent: the advertised address that has this broker id
 //   /flotilla.gateways/live/ID   ephemeral: the advertised address, then optionally a space and the rack
+//                                With a listener name it is live-NAME, so gateways see only those of the same name.
 //   /flotilla.gateways/epoch     persistent: a number that each gateway raises after its list of live gateways has changed
 //
 // A killed gateway stays registered until its session expires. Each gateway therefore monitors the advertised ports of the others, and
@@ -39,7 +40,7 @@ class GatewayRegistry {
  public:
   // Without a `broker_id` in `self`, Register takes the id that the address had before, or else the smallest free one.
   // `loop` and `cluster` outlive the registry.
-  GatewayRegistry(EventLoop& loop, Cluster& cluster, GatewayInfo self);
+  GatewayRegistry(EventLoop& loop, Cluster& cluster, GatewayInfo self, const std::string& listener_name = "");
 
   // Registers this gateway and reads the others. Retries transient errors until `stop`.
   Task<client::Error> Register(std::stop_token stop);
@@ -50,8 +51,8 @@ class GatewayRegistry {
   // By broker id; always includes this gateway. The reference is valid until the next co_await.
   const std::vector<GatewayInfo>& live() const { return live_; }
   // The gateway that clients should use for a partition or a group. Gateways with the same list agree, and a change of the list moves
-  // only the keys of the gateway that came or went. Any gateway can serve any key.
-  const GatewayInfo& Pick(std::string_view name, int32_t partition) const;
+  // only the keys of the gateway that came or went. Any gateway can serve any key. One in `rack` is chosen if there is any.
+  const GatewayInfo& Pick(std::string_view name, int32_t partition, std::string_view rack = {}) const;
   // Never decreases, and grows within a refresh interval after Pick has changed.
   int32_t epoch() const { return epoch_; }
 
@@ -77,6 +78,7 @@ class GatewayRegistry {
   EventLoop& loop_;
   Cluster& cluster_;
   GatewayInfo self_;
+  const std::string live_prefix_;
   CallOptions call_options_;
   std::string session_;                      // "": none
   bool registered_ = false;                  // the live key was put under `session_`

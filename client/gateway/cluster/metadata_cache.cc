@@ -48,6 +48,7 @@ Task<client::Result<std::vector<TopicPointer>>> MetadataCache::Describe(Caller& 
     const client::Error error = co_await cluster_.Call(caller, request, response);
     if (!error.ok()) co_return error;
     cluster_.nodes().view().Learn(response);
+    cluster_.nodes().racks().Learn(response);
     for (const v1::Node& node : response.nodes()) {
       if (node.state() == v1::NODE_STATE_DEAD) dead_nodes.insert(node.node_id());
     }

@@ -8,10 +8,12 @@
 #include <stop_token>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "client/cpp/client.h"
 #include "client/gateway/cluster/caller.h"
+#include "client/gateway/cluster/node_racks.h"
 #include "client/gateway/net/wait.h"
 #include "storage/base/bytes.h"
 
@@ -27,7 +29,8 @@ struct RawRequest {
 class NodePool {
  public:
   // `loop` outlives the pool, and `client` does unless it is replaced.
-  NodePool(EventLoop& loop, client::Client& client) : loop_(loop), client_(&client) {}
+  NodePool(EventLoop& loop, client::Client& client, std::string own_rack = "")
+      : loop_(loop), client_(&client), racks_(std::move(own_rack)) {}
 
   // Probes every node once a second until `stop`.
   Task<void> Monitor(std::stop_token stop);
@@ -43,6 +46,7 @@ class NodePool {
   std::string LeaderOf(std::string_view topic, int32_t partition) const;
   // Learns leaders from responses.
   client::ClusterView& view() { return client_->view(); }
+  NodeRacks& racks() { return racks_; }
 
   // One call to one node. CANCELLED after `caller.stop`; CONNECTION_LOST if the node freezes. `request` and `caller` outlive the task.
   Task<client::Result<Bytes>> Attempt(std::string address, const RawRequest& request, Caller& caller, Duration timeout);
@@ -69,6 +73,7 @@ class NodePool {
 
   EventLoop& loop_;
   client::Client* client_;  // never null
+  NodeRacks racks_;
   std::map<std::string, Node> nodes_;
 };
 

@@ -114,6 +114,10 @@ class Context {
   Cluster& cluster() { return listener_.services.cluster; }
   MetadataCache& metadata() { return listener_.services.metadata; }
   const GatewayRegistry& gateways() const { return listener_.services.gateways; }
+  // The broker id of the gateway that clients see as the partition's leader.
+  int32_t LeaderOf(std::string_view topic, const v1::Partition& partition) {
+    return gateways().Pick(topic, partition.partition(), cluster().nodes().racks().Of(partition)).broker_id;
+  }
 
   // Cluster::Call as the client. If the client's user is no longer accepted, the session closes the connection.
   Task<client::Error> Call(const google::protobuf::Message& request, google::protobuf::Message& response) {

@@ -47,7 +47,7 @@ int32_t CountInSyncReplicas(Context& context, const v1::Topic& topic, const v1::
 // a client's retries. An offline partition does get that error, so that clients avoid it and it delays no other partition.
 wire::MetadataResponsePartition DescribeKafkaPartition(Context& context, const v1::Topic& topic, const v1::Partition& partition) {
   const std::string& name = topic.topic().name();
-  const int32_t broker_id = context.gateways().Pick(name, partition.partition()).broker_id;
+  const int32_t broker_id = context.LeaderOf(name, partition);
   const int32_t replicas = std::max(topic.replication_factor(), 1);
   wire::MetadataResponsePartition result{.partition_index = partition.partition(),
                                          .leader_id = broker_id,

@@ -56,11 +56,15 @@ Task<wire::DescribeLogDirsResponse> HandleDescribeLogDirs(Context& context, cons
   wire::LogDir& directory = response.results.emplace_back();
   directory.log_dir = "/flotilla";
   const PartitionSelection selection(request.topics);
-  const GatewayRegistry& gateways = context.gateways();
+  // This also loads the racks of the nodes, which a gateway that has served no client yet does not know.
+  if (!listed.partitions().empty()) {
+    const Task<client::Result<TopicPointer>> lookup = context.metadata().Find(listed.partitions(0).topic(), context.caller().stop);
+    [[maybe_unused]] const client::Result<TopicPointer> found = co_await lookup;
+  }
   for (const v1::PartitionDetails& details : listed.partitions()) {
     const std::string& name = details.topic().name();
     const int32_t partition = details.partition().partition();
-    const bool is_leader = gateways.Pick(name, partition).broker_id == gateways.self().broker_id;
+    const bool is_leader = context.LeaderOf(name, details.partition()) == context.gateways().self().broker_id;
     if (!is_leader || !details.leader_answered() || !selection.Contains(details.topic(), partition)) continue;
     PartitionsOfLast(directory.topics, name).push_back({.partition_index = partition, .partition_size = details.size_bytes()});
   }
@@ -83,7 +87,8 @@ Task<wire::ListPartitionReassignmentsResponse> HandleListPartitionReassignments(
     if (lookup.reason() == client::reasons::kTopicNotFound) continue;
     SetItemError(response, ToKafkaError(lookup, ErrorScope::kAdmin), lookup.message());
     if (!lookup.ok()) break;
-    const int32_t broker_id = context.gateways().Pick(moved.topic().name(), moved.partition()).broker_id;
+    if (moved.partition() >= (*topic)->partitions_size()) continue;  // it was added in the last seconds
+    const int32_t broker_id = context.LeaderOf(moved.topic().name(), (*topic)->partitions(moved.partition()));
     const auto replicas = [broker_id](int count) { return std::vector<int32_t>(static_cast<size_t>(count), broker_id); };
     PartitionsOfLast(response.topics, moved.topic().name())
         .push_back({.partition_index = moved.partition(),

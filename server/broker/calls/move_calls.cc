@@ -190,10 +190,12 @@ void MoveCalls::GetBalance(PendingCall call, const v1::GetBalanceRequest& /*requ
     response.set_moves_running(running);
     if (image.balancing) {
       response.set_start_time_ms(image.balancing->since_ms);
-      response.set_moves_planned(static_cast<int32_t>(image.balancing->planned_moves));
       const metadata::MovePlan plan = PlanBalance(image, member_.controller.sizes(), options);
       response.set_moves_waiting(static_cast<int32_t>(plan.moves.size()));
-      for (const metadata::PlannedMove& planned : plan.moves) bytes += planned.bytes;
+      // Balancing that a join has started has no plan on record.
+      const auto planned = static_cast<int32_t>(image.balancing->planned_moves);
+      response.set_moves_planned(planned != 0 ? planned : running + response.moves_waiting());
+      for (const metadata::PlannedMove& move : plan.moves) bytes += move.bytes;
     }
     response.set_bytes_left(static_cast<int64_t>(bytes));
     // A move is work beyond its bytes, as it is for the plan.

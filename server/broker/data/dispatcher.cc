@@ -31,11 +31,12 @@ Status Lost(bool append) {
 
 FenceGate::Sender SenderOf(const ForwardAppend& append) { return {.producer_id = append.producer.producer_id, .chain = append.link.chain}; }
 
-void CountUsage(size_t append_bytes, const AttemptAnswer& answer, Usage* usage) {
-  usage->written_bytes += append_bytes;
-  const auto* read = std::get_if<partition::FetchResult>(&answer.result);
-  if (read == nullptr) return;
-  for (const partition::FetchedBatch& batch : read->batches) usage->read_bytes += batch.records.size();
+uint64_t FetchedBytesOf(const AttemptAnswer& answer) {
+  uint64_t bytes = 0;
+  if (const auto* read = std::get_if<partition::FetchResult>(&answer.result)) {
+    for (const partition::FetchedBatch& batch : read->batches) bytes += batch.records.size();
+  }
+  return bytes;
 }
 
 }  // namespace
@@ -90,6 +91,7 @@ uint64_t Dispatcher::Start(Attempt attempt, uint64_t token, AttemptSink& sink) {
     }
     row.usage = around_.authorizer.Use(*attempt.caller, attempt.partition.topic);
     if (row.append) row.append_bytes = append->batch.records.size();
+    row.of_client = true;
   }
   partition::Partition* here = around_.replicas.Find(attempt.group);
   if (here != nullptr && (row.markers ? MayWriteMarkers(*here) : here->MayServe()).ok()) {
@@ -351,7 +353,12 @@ void Dispatcher::Flush() {
       const Duration took = around_.time.clock().Now() - row.begin;
       (row.remote.value() == 0 ? stage_times_.replicate : stage_times_.forward).Add(took);
     }
-    if (row.usage != nullptr && answer.status.ok()) CountUsage(row.append_bytes, answer, row.usage.get());
+    if (answer.status.ok()) {
+      const uint64_t fetched_bytes = FetchedBytesOf(answer);
+      around_.rack_traffic.CountAttempt(row.remote, row.append_bytes, row.of_client ? fetched_bytes : 0);
+      if (row.usage != nullptr) row.usage->written_bytes += row.append_bytes;
+      if (row.usage != nullptr) row.usage->read_bytes += fetched_bytes;
+    }
     if (row.markers) answer.result = std::monostate();
     row.sink->OnAttempt(row.token, std::move(answer));
   }

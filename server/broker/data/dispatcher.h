@@ -18,6 +18,7 @@
 #include "server/broker/caller.h"
 #include "server/broker/data/fence_gate.h"
 #include "server/broker/data/open_transaction_reporter.h"
+#include "server/broker/data/rack_traffic.h"
 #include "server/broker/data/stage_times.h"
 #include "server/broker/data/transaction_coordinators.h"
 #include "server/broker/data/transaction_gate.h"
@@ -89,6 +90,7 @@ class Dispatcher final : public ReplicaListener,
     LeaderTable& leaders;
     PeerNetwork& network;
     Authorizer& authorizer;
+    RackTraffic& rack_traffic;
   };
   // References outlive this. `chains`: of names for chains, which no other dispatcher of the cluster may choose.
   Dispatcher(const Surroundings& around, Random chains);
@@ -127,6 +129,7 @@ class Dispatcher final : public ReplicaListener,
     GroupId group;
     bool append = false;
     bool markers = false;
+    bool of_client = false;
     NodeId remote;              // 0: here
     uint64_t fetch_ticket = 0;  // of Partition::Fetch
     Term epoch;                 // in which `remote` led when it was asked

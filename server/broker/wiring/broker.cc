@@ -179,6 +179,7 @@ void Broker::UpdateViews() {
   view.metadata_known = KnowsMetadata();
   view.stopping = stopping_;
   view.status = member_ != nullptr ? member_->Describe() : life_.Describe();
+  view.catch_up_obstacle = member_ != nullptr ? member_->catch_up_obstacle() : view.status;
   view.halted = halted_;
   shown_known_ = view.metadata_known;
   std::optional<MemberCounters> counters;

@@ -31,7 +31,9 @@ struct BrokerState {
   bool metadata_known = false;
   bool stopping = false;
   std::string status;  // for people
-  Status halted;       // not OK: the node has to stop, and why
+  // Empty once the node has caught up after its start (CatchUp).
+  std::string catch_up_obstacle = "starting";
+  Status halted;  // not OK: the node has to stop, and why
 };
 
 class Broker final : public ClientApi, public PeerApi, public PeerSink {

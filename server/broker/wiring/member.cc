@@ -76,7 +76,8 @@ Member::Member(const BrokerOptions& options, const BrokerSurroundings& around, s
       time_(around.clock, options.tick),
       cluster_clock_(around.clock),
       random_(random),
-      host_(HostOptionsOf(options, state), around.executor, around.readers, around.store, around.network, random_.Fork()),
+      rack_traffic_(around.network),
+      host_(HostOptionsOf(options, state), around.executor, around.readers, around.store, rack_traffic_, random_.Fork()),
       machine_(options.description.features, options.metadata_snapshot_bytes),
       authorizer_(machine_, gate, around.clock),
       metadata_log_(host_),
@@ -87,6 +88,7 @@ Member::Member(const BrokerOptions& options, const BrokerSurroundings& around, s
                   metadata_log_, machine_, cluster_clock_, random_.Fork()),
       waits_(around.executor, time_),
       mover_(Context()),
+      catch_up_(Context()),
       replicas_({.host = host_,
                  .store = around.store,
                  .executor = around.executor,
@@ -104,7 +106,8 @@ Member::Member(const BrokerOptions& options, const BrokerSurroundings& around, s
                    .replicas = replicas_,
                    .leaders = leaders_,
                    .network = around.network,
-                   .authorizer = authorizer_},
+                   .authorizer = authorizer_,
+                   .rack_traffic = rack_traffic_},
                   Random(random)),  // a copy of what began `random_`: nobody else's draws move
       reads_({.executor = around.executor,
               .time = time_,
@@ -359,6 +362,7 @@ void Member::FollowImage() {
   follow_posted_ = false;
   const metadata::Shared<metadata::Image> before = std::exchange(followed_, machine_.image());
   if (!followed_->cluster) return;
+  rack_traffic_.Follow(*followed_, options_.description.rack);
   SetPeers();
   const auto rate = static_cast<uint64_t>(metadata::IntegerOf(metadata::EffectiveSetting(*followed_, "move_rate_bytes")));
   host_.SetRecoveryRate(std::max<uint64_t>(1, rate * static_cast<uint64_t>(time_.tick().count()) / 1'000'000'000));
@@ -482,6 +486,7 @@ void Member::Tick() {
   Confirm();
   replicas_.Tick();
   mover_.Tick();
+  if (options_.tracks_catch_up) catch_up_.Tick();
   sizes_.Tick();
   waits_.Tick();
   dispatcher_.Tick();
@@ -656,6 +661,7 @@ MemberCounters Member::counters() const {
                           .produce = produce_totals_,
                           .fetch = fetch_totals_,
                           .dispatch = dispatcher_.counters(),
+                          .rack_bytes = rack_traffic_.bytes(),
                           .backlog = backlog(),
                           .subscriptions = subscriptions_.size(),
                           .subscription_bytes = stream_buffers_.bytes(),

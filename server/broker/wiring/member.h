@@ -22,6 +22,7 @@
 #include "server/broker/calls/producer_calls.h"
 #include "server/broker/calls/recovery_calls.h"
 #include "server/broker/calls/topic_calls.h"
+#include "server/broker/cluster/catch_up.h"
 #include "server/broker/cluster/cluster_clock.h"
 #include "server/broker/cluster/membership_calls.h"
 #include "server/broker/cluster/replica_mover.h"
@@ -65,6 +66,7 @@ struct MemberCounters {
   ProduceTotals produce;
   FetchTotals fetch;
   DispatchCounters dispatch;
+  RackBytes rack_bytes;
   Backlog backlog;
   uint64_t subscriptions = 0;
   uint64_t subscription_bytes = 0;
@@ -152,6 +154,7 @@ class Member final : private metadata::MetadataListener, private LeaderListener,
 
   MemberCounters counters() const;
   std::string Describe() const;
+  const std::string& catch_up_obstacle() const { return catch_up_.obstacle(); }
 
  private:
   MemberContext Context();
@@ -190,6 +193,7 @@ class Member final : private metadata::MetadataListener, private LeaderListener,
   TickClock time_;
   ClusterClock cluster_clock_;
   Random random_;
+  RackTraffic rack_traffic_;
   raft::RaftHost host_;
   metadata::MetadataMachine machine_;
   Authorizer authorizer_;
@@ -198,6 +202,7 @@ class Member final : private metadata::MetadataListener, private LeaderListener,
   LeaderTable leaders_;
   LeaderWaits waits_;
   ReplicaMover mover_;  // before the replicas: it is told when they close
+  CatchUp catch_up_;    // so is this
   Replicas replicas_;
   LogSizes sizes_;
   Dispatcher dispatcher_;

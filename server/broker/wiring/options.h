@@ -28,6 +28,8 @@ struct BrokerOptions {
   std::vector<std::string> seeds;
   // Begins a cluster of its own when it is in none.
   bool bootstrap_single = false;
+  // Whether BrokerState::catch_up_obstacle is kept, which costs a ReadIndex for each replica after the start.
+  bool tracks_catch_up = false;
   Duration tick = std::chrono::milliseconds(50);
   // Template of all groups, in ticks.
   raft::CoreOptions core;

@@ -19,6 +19,7 @@ flotilla_library(flotilla_broker_sim
     nemesis.cc
     onlookers.cc
     operators.cc
+    orchestrator.cc
     peer_ports.cc
     producers.cc
     queue_clients.cc
@@ -83,3 +84,4 @@ flotilla_broker_workload(ClassicGroups 60000001 50 1000)
 flotilla_broker_workload(Transactions 70000001 40 1000)
 flotilla_broker_workload(Copies 80000001 40 1000)
 flotilla_broker_workload(Queues 90000001 40 1000)
+flotilla_broker_workload(SelfHealing 100000001 20 1000)

@@ -75,6 +75,7 @@ flotilla::broker::BrokerOptions Machine::Options() {
   options.description.features = program_->features;
   options.cluster_name = "simulated";
   options.seeds = seeds_;
+  options.tracks_catch_up = swarm.self_healing;
   options.tick = std::chrono::microseconds(swarm.tick);
   options.core = swarm.core;
   options.partition = swarm.partition;

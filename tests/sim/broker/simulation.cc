@@ -21,6 +21,7 @@
 #include "tests/sim/broker/nemesis.h"
 #include "tests/sim/broker/onlookers.h"
 #include "tests/sim/broker/operators.h"
+#include "tests/sim/broker/orchestrator.h"
 #include "tests/sim/broker/queue_clients.h"
 #include "tests/sim/broker/readers.h"
 #include "tests/sim/broker/rescuers.h"
@@ -85,6 +86,7 @@ class Simulation {
     add(path_clients, [this] { return std::make_unique<KeyWatcher>(world_, keys_); });
     if (swarm.transaction_clients != 0) AddTransactionClients(swarm.transaction_clients);
     if (swarm.copiers != 0) AddCopyClients(swarm.copiers);
+    add(swarm.self_healing ? 1 : 0, [this] { return std::make_unique<Orchestrator>(world_); });
     if (swarm.queue_workers != 0) AddQueueClients(swarm.queue_workers);
   }
 

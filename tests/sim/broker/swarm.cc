@@ -174,6 +174,20 @@ void MakePaths(Random& random, Swarm* swarm) {
   swarm->lock_log.bytes = OneOf<size_t>(random, {500, 5000, swarm->lock_log.bytes});
 }
 
+// Long enough for several repairs, with few clients. Only the orchestrator destroys data.
+void MakeSelfHealing(Random& random, Swarm* swarm) {
+  swarm->self_healing = swarm->calm_birth = true;
+  swarm->machines = static_cast<uint32_t>(random.Between(3, 5));
+  swarm->founders = random.OneIn(2) ? 3 : swarm->machines;
+  swarm->hurt_for *= 3;
+  swarm->faults.wipe = swarm->faults.bit_flip = 0;
+  swarm->single_replicas = false;
+  swarm->disk.reserve_bytes = swarm->store.reserve_bytes;
+  swarm->operations.produce *= 4;
+  swarm->group_workers = swarm->topic_producers = swarm->subscribers = 0;
+  swarm->partition_producers = swarm->plain_producers = swarm->fetchers = 1;
+}
+
 }  // namespace
 
 Swarm MakeSwarm(uint64_t seed) {
@@ -212,6 +226,10 @@ Swarm MakeSwarm(uint64_t seed) {
   swarm.down_max = OneOf<Time>(random, {500 * kMillisecond, 5 * kSecond, 12 * kSecond});
   swarm.value_bytes_max = OneOf<size_t>(random, {0, 100, 2000});
   swarm.founders = swarm.machines;
+  if (seed >= Swarm::kSeedsWithSelfHealing && seed < Swarm::kSeedsWithSelfHealingEnd) {
+    MakeSelfHealing(random, &swarm);
+    return swarm;
+  }
   if (random.OneIn(2)) MakeMoves(random, &swarm);
   MakeDisks(random, &swarm);
   if (random.OneIn(4)) MakeUpgrades(random, &swarm);

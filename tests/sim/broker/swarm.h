@@ -134,6 +134,10 @@ struct Swarm {
   static constexpr uint64_t kSeedsWithQueuesEnd = 100'000'000;
   uint32_t queue_workers = 0;
   bool queue_order_by_key = false;
+  // These seeds lose one disk after the other, and only the cluster repairs that.
+  static constexpr uint64_t kSeedsWithSelfHealing = 100'000'000;
+  static constexpr uint64_t kSeedsWithSelfHealingEnd = 110'000'000;
+  bool self_healing = false;
   int64_t clock_jump_ms_max = 600'000;
   uint32_t topics_first = 2;
   uint32_t topics_max = 5;
