@@ -95,10 +95,9 @@ int FailBackup(Session& session, const client::Error& error) {
 }
 
 client::Result<copy::RecoveryTimes> ListBackupRecoveries(client::Client& cluster) {
-  const auto partitions = copy::ListPartitionDetails(cluster, std::nullopt);
-  if (!partitions.ok()) return partitions.error();
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto partitions, copy::ListPartitionDetails(cluster, std::nullopt));
   copy::RecoveryTimes times;
-  for (const v1::PartitionDetails& details : *partitions) {
+  for (const v1::PartitionDetails& details : partitions) {
     if (!details.has_unsafe_recovery()) continue;
     times[details.topic().topic_id()][details.partition().partition()] = details.unsafe_recovery().time_ms();
   }
@@ -313,16 +312,15 @@ client::Result<std::string> SaveTopics(Session& session, client::Client& cluster
                                        const std::string& place) {
   const client::Result<std::unique_ptr<copy::ObjectStore>> store = OpenBackupPlace({.place = place}, session.timeout(), cluster.clock());
   if (!store.ok()) return store.error();
-  const client::Result<copy::BackupSummary> summary =
-      BackUpCluster(session, cluster, **store, {.topics = topics, .keys = false, .full = true});
-  if (!summary.ok()) return summary.error();
-  if (const std::string missing = copy::FindUnmatchedPattern(topics, summary->topics); !missing.empty()) {
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const copy::BackupSummary summary,
+                                  BackUpCluster(session, cluster, **store, {.topics = topics, .keys = false, .full = true}));
+  if (const std::string missing = copy::FindUnmatchedPattern(topics, summary.topics); !missing.empty()) {
     return copy::BackupNotFound("topic " + missing + " was deleted during the backup");
   }
-  const client::Result<copy::BackupVerification> result = copy::VerifyBackups(**store, summary->id, BackupDisplay(session).observer());
+  const client::Result<copy::BackupVerification> result = copy::VerifyBackups(**store, summary.id, BackupDisplay(session).observer());
   if (!result.ok()) return result.error();
   if (client::Error error = BackupDamageError(*result); !error.ok()) return error;
-  return summary->id;
+  return summary.id;
 }
 
 void AddBackupCommands(Command app, Session& session) {

@@ -96,11 +96,10 @@ client::Error AddRevocations(const std::string& directory, const tls::Issued& au
   std::error_code ignored;
   const bool exists = std::filesystem::exists(path, ignored);
   if (exists && serials.empty()) return {};
-  const client::Result<std::string> old = exists ? ReadCertFile(path) : client::Result<std::string>("");
-  if (!old.ok()) return old.error();
-  if (exists && old->empty())
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::string old, exists ? ReadCertFile(path) : client::Result<std::string>(""));
+  if (exists && old.empty())
     return CertUsageError(path + " is empty, so revoked certificates would be valid again; copy it back from a node");
-  const Result<std::string> list = tls::Revoke(authority, *old, serials, SystemClock().WallMillis() / 1000);
+  const Result<std::string> list = tls::Revoke(authority, old, serials, SystemClock().WallMillis() / 1000);
   return list.ok() ? WriteCertFile(path, *list, 0644) : CertUsageError(std::string(list.status().message()));
 }
 
@@ -210,13 +209,12 @@ client::Result<std::string> SerialToRevoke(const std::string& directory, const t
   const std::string in_folder = CertPaths(directory, named).certificate;
   const bool is_name = std::filesystem::exists(in_folder, ignored) || !(std::filesystem::exists(named, ignored) || named.ends_with(".crt"));
   const std::string& path = is_name ? in_folder : named;
-  const client::Result<std::string> text = ReadCertFile(path);
-  if (!text.ok()) return text.error();
-  if (const flotilla::Status issued = tls::CheckIssuer(*text, authority.certificate); !issued.ok()) {
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::string text, ReadCertFile(path));
+  if (const flotilla::Status issued = tls::CheckIssuer(text, authority.certificate); !issued.ok()) {
     return CertUsageError(path + " " + std::string(issued.message()));
   }
-  if (*text == authority.certificate) return CertUsageError("an authority cannot revoke itself; take it out of the nodes' tls.ca");
-  return tls::ParseCertificates(*text)->front().serial;
+  if (text == authority.certificate) return CertUsageError("an authority cannot revoke itself; take it out of the nodes' tls.ca");
+  return tls::ParseCertificates(text)->front().serial;
 }
 
 int RevokeCertificates(Session& session, const CertOptions& options) {

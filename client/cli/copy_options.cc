@@ -30,19 +30,17 @@ client::Result<client::ClientOptions> ProfileClusterOptions(Session& session, co
 }  // namespace
 
 client::Result<client::ClientOptions> ClusterOptions(Session& session, const std::string& profile_or_addresses) {
-  const client::Result<Profiles> profiles = LoadProfiles(session.config_directory());
-  if (!profiles.ok()) return profiles.error();
-  const client::Result<Profile> profile = profiles->Find(profile_or_addresses);
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const Profiles profiles, LoadProfiles(session.config_directory()));
+  const client::Result<Profile> profile = profiles.Find(profile_or_addresses);
   if (profile.ok()) return ProfileClusterOptions(session, profile_or_addresses, *profile);
   // A bare word is more likely a mistyped profile than a host, and that host must not get the session's credentials.
   if (profile_or_addresses.find_first_of(":.,") == std::string::npos) {
     return client::Error(profile.error().code(), profile.error().reason(), client::Retry::kNever,
                          std::string(profile.error().message()) + "; for a broker, write HOST:PORT");
   }
-  const auto brokers = client::ParseBrokers({profile_or_addresses});
-  if (!brokers.ok()) return brokers.error();
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto brokers, client::ParseBrokers({profile_or_addresses}));
   client::ClientOptions options = session.client_options();
-  options.brokers = *brokers;
+  options.brokers = brokers;
   return options;
 }
 

@@ -70,9 +70,8 @@ class PrintingMember {
     options.on_revoked = [this](const Partitions& revoked) { OnRevoked(revoked); };
     options.on_lost = [this](const Partitions& lost) { Forget(lost); };
     options.on_notice = [this](const client::GroupNotice& notice) { OnNotice(notice); };
-    auto consumer = client::GroupConsumer::Open(session_.client(), options);
-    if (!consumer.ok()) return consumer.error();
-    consumer_ = *std::move(consumer);
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(auto consumer, client::GroupConsumer::Open(session_.client(), options));
+    consumer_ = std::move(consumer);
     return {};
   }
 
@@ -102,10 +101,9 @@ class PrintingMember {
         continue;
       }
       if (consumer_->at_end()) break;
-      const client::Result<client::FetchedMessage> next = consumer_->Next(kGroupPollEvery);
-      if (!next.ok()) return next.error();
-      if (!next->topic.empty()) {
-        Print(*next);
+      FLOTILLA_ASSIGN_OR_RETURN_ERROR(const client::FetchedMessage next, consumer_->Next(kGroupPollEvery));
+      if (!next.topic.empty()) {
+        Print(next);
       } else if (options_.until_end && SystemClock().Now() - progress_at_ > session_.timeout()) {
         return EndNotReached(session_, options_, !consumer_->Places().empty());
       }

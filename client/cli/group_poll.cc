@@ -125,11 +125,10 @@ class PollingMember {
   }
 
   client::Error FindEnds() {
-    const client::Result<int32_t> count = session_.client().PartitionCount(options_.topic);
-    if (!count.ok()) return count.error();
-    for (int32_t partition = 0; partition < *count;) {
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const int32_t count, session_.client().PartitionCount(options_.topic));
+    for (int32_t partition = 0; partition < count;) {
       v1::ListOffsetsRequest request;
-      for (; partition < *count && request.items_size() < kListOffsetsItemsMax; ++partition) {
+      for (; partition < count && request.items_size() < kListOffsetsItemsMax; ++partition) {
         v1::ListOffsetsItem& item = *request.add_items();
         item.mutable_topic()->set_name(options_.topic);
         item.set_partition(partition);

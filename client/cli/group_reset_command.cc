@@ -63,10 +63,9 @@ v1::ResetOffsetsRequest ResetRequest(const ResetOptions& options) {
 }
 
 client::Result<v1::ResetOffsetsResponse> ResetTo(Session& session, const ResetOptions& options) {
-  const client::Result<v1::StartPosition> position = PositionOf(options);
-  if (!position.ok()) return position.error();
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const v1::StartPosition position, PositionOf(options));
   v1::ResetOffsetsRequest request = ResetRequest(options);
-  *request.mutable_position() = *position;
+  *request.mutable_position() = position;
   if (const auto partition = ParsePartition(options.topic)) {
     *request.mutable_topic() = partition->topic();
     request.add_partitions(partition->partition());
@@ -116,9 +115,8 @@ client::Result<v1::ResetOffsetsResponse> CreateGroupAt(Session& session, const R
 }
 
 client::Result<v1::ResetOffsetsResponse> ResetToGroup(Session& session, const ResetOptions& options) {
-  const client::Result<v1::GetGroupResponse> other = GetGroup(session, options.to_group);
-  if (!other.ok()) return other.error();
-  const std::vector<v1::GroupPartition> offsets = CommittedOffsetsIn(*other, options.topic);
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const v1::GetGroupResponse other, GetGroup(session, options.to_group));
+  const std::vector<v1::GroupPartition> offsets = CommittedOffsetsIn(other, options.topic);
   if (offsets.empty()) {
     return GroupUsage("group " + options.to_group + " has no committed offset" + (options.topic.empty() ? "" : " in " + options.topic));
   }

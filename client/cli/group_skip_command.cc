@@ -37,9 +37,8 @@ struct StuckRecord {
 };
 
 client::Result<int64_t> CommittedOffsetOf(Session& session, const SkipOptions& options, const v1::PartitionRef& partition) {
-  const client::Result<v1::GetGroupResponse> group = GetGroup(session, options.group);
-  if (!group.ok()) return group.error();
-  for (const v1::GroupPartition& row : group->partitions()) {
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const v1::GetGroupResponse group, GetGroup(session, options.group));
+  for (const v1::GroupPartition& row : group.partitions()) {
     const bool meant = row.topic().name() == partition.topic().name() && row.partition() == partition.partition();
     if (meant && row.has_offset()) return row.offset();
   }
@@ -48,23 +47,21 @@ client::Result<int64_t> CommittedOffsetOf(Session& session, const SkipOptions& o
 
 client::Result<StuckRecord> ReadStuck(Session& session, const v1::PartitionRef& partition, int64_t offset) {
   const std::string name = PartitionText(partition);
-  auto consumer = client::Consumer::Open(session.client(), {.topic = partition.topic().name(),
-                                                            .partitions = {partition.partition()},
-                                                            .start = client::StartAt::Offset(offset),
-                                                            .until_end = true,
-                                                            .give_up_after = session.timeout()});
-  if (!consumer.ok()) return consumer.error();
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(auto consumer, client::Consumer::Open(session.client(), {.topic = partition.topic().name(),
+                                                                                           .partitions = {partition.partition()},
+                                                                                           .start = client::StartAt::Offset(offset),
+                                                                                           .until_end = true,
+                                                                                           .give_up_after = session.timeout()}));
   const MonotonicTime give_up = SystemClock().Now() + session.timeout();
   while (SystemClock().Now() < give_up && !session.interrupted()) {
-    const auto event = (*consumer)->Next(kSkipReadWait);
-    if (!event.ok()) return event.error();
-    if (event->kind == client::ConsumerEvent::Kind::kPartitionError) return event->error.Prefixed(name);
-    if (event->kind == client::ConsumerEvent::Kind::kEnded) {
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto event, consumer->Next(kSkipReadWait));
+    if (event.kind == client::ConsumerEvent::Kind::kPartitionError) return event.error.Prefixed(name);
+    if (event.kind == client::ConsumerEvent::Kind::kEnded) {
       return client::Error(
           client::ErrorCode::kOutOfRange, "OFFSET_OUT_OF_RANGE", client::Retry::kNever,
           name + " ends at offset " + std::to_string(offset) + ", the group's committed offset: there is no record to skip");
     }
-    client::RecordCursor cursor(event->message);
+    client::RecordCursor cursor(event.message);
     if (!cursor.Next()) continue;
     StuckRecord stuck{.offset = cursor.offset(), .json = RecordJson(partition.topic().name(), partition.partition(), cursor)};
     stuck.record.ParseFromArray(cursor.raw().data(), static_cast<int>(cursor.raw().size()));

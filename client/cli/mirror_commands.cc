@@ -141,9 +141,8 @@ class MirrorClusters {
       if (!properties.ok()) return properties.error().Prefixed(line.kafka_config);
       options.properties = *properties;
     }
-    auto source = copy::NewKafkaSource(options, clock_);
-    if (!source.ok()) return source.error();
-    kafka_ = std::move(*source);
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(auto source, copy::NewKafkaSource(options, clock_));
+    kafka_ = std::move(source);
     link_.emplace(copy::Link{.source = *kafka_, .source_site = nullptr, .sink_site = *sink_, .host = host_});
     return {};
   }

@@ -28,12 +28,11 @@ client::Error ProfileUsageError(const std::string& text) {
 client::Result<Profile> ProfileOfOptions(Session& session) {
   if (client::Error error = ReadSecrets(session); !error.ok()) return error;
   const GlobalOptions& given = session.options;
-  const auto brokers = client::ParseBrokers(given.brokers);
-  if (!brokers.ok()) return brokers.error();
-  if (brokers->empty()) return ProfileUsageError("a profile needs brokers; add -b HOST[:PORT],...");
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto brokers, client::ParseBrokers(given.brokers));
+  if (brokers.empty()) return ProfileUsageError("a profile needs brokers; add -b HOST[:PORT],...");
   if (const auto keys = client::ReadTlsKeys(given.tls); !keys.ok()) return keys.error();
   if (client::Error error = client::CheckIdentity(session.client_options()); !error.ok()) return error;
-  Profile profile{.brokers = *brokers, .tls = given.tls, .api_key = given.api_key, .user = given.user, .password = given.password};
+  Profile profile{.brokers = brokers, .tls = given.tls, .api_key = given.api_key, .user = given.user, .password = given.password};
   for (std::string* path : {&profile.tls.ca_file, &profile.tls.cert_file, &profile.tls.key_file}) {
     if (!path->empty()) *path = std::filesystem::absolute(*path).string();
   }
@@ -49,10 +48,9 @@ client::Error AddProfile(Session& session, const ProfileOptions& options, Profil
     return client::Error(client::ErrorCode::kAlreadyExists, "PROFILE_EXISTS", client::Retry::kNever,
                          "the profile '" + options.name + "' already exists; add --replace to overwrite it");
   }
-  const client::Result<Profile> profile = ProfileOfOptions(session);
-  if (!profile.ok()) return profile.error();
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const Profile profile, ProfileOfOptions(session));
   if (profiles.by_name.empty()) profiles.current = options.name;
-  profiles.by_name[options.name] = *profile;
+  profiles.by_name[options.name] = profile;
   return {};
 }
 

@@ -76,13 +76,11 @@ void FillFromProfile(const Profile& profile, GlobalOptions& options) {
 
 client::Error ApplyProfile(const std::string& directory, GlobalOptions& options) {
   if (options.profile == kNoProfile) return {};
-  const client::Result<Profiles> profiles = LoadProfiles(directory);
-  if (!profiles.ok()) return profiles.error();
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const Profiles profiles, LoadProfiles(directory));
   const bool named = !options.profile.empty();
-  if (!named && profiles->current.empty()) return {};
-  const client::Result<Profile> profile = profiles->Find(named ? options.profile : profiles->current);
-  if (!profile.ok()) return profile.error();
-  if (named || IsProfileFor(*profile, options.brokers)) FillFromProfile(*profile, options);
+  if (!named && profiles.current.empty()) return {};
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const Profile profile, profiles.Find(named ? options.profile : profiles.current));
+  if (named || IsProfileFor(profile, options.brokers)) FillFromProfile(profile, options);
   return {};
 }
 
@@ -150,9 +148,8 @@ client::Error ReadSecrets(Session& session) {
   for (const auto& [path, secret] :
        {std::pair{&options.api_key_file, &options.api_key}, std::pair{&options.password_file, &options.password}}) {
     if (path->empty()) continue;
-    client::Result<std::string> read = ReadSecretFile(session, *path);
-    if (!read.ok()) return read.error();
-    *secret = *std::move(read);
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(std::string read, ReadSecretFile(session, *path));
+    *secret = std::move(read);
   }
   // A key has no white space, but what was pasted may.
   options.api_key.erase(options.api_key.find_last_not_of(" \t\r\n") + 1);

@@ -23,12 +23,11 @@ client::Result<std::string> ReadOnlyLine(const TextSource& source) {
   TextInput input(source, {});
   std::string secret;
   while (true) {
-    const auto line = input.Next();
-    if (!line.ok()) return line.error();
-    if (!*line) break;
-    if ((*line)->empty()) continue;
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto line, input.Next());
+    if (!line) break;
+    if (line->empty()) continue;
     if (!secret.empty()) return SecretFileError(source.name, "has several lines; it must contain only the secret");
-    secret = **line;
+    secret = *line;
   }
   if (secret.empty()) return SecretFileError(source.name, "is empty; it must contain the secret");
   return secret;

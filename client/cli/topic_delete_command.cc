@@ -96,10 +96,9 @@ std::string NamesakesText(const DeleteTarget& target) {
 
 // The topic may have been undeleted during the confirmation prompt. It keeps its id then.
 client::Error CheckStillDeleted(Session& session, const v1::Topic& topic) {
-  const client::Result<std::vector<v1::Topic>> listed = ListDeletedTopics(session);
-  if (!listed.ok()) return listed.error();
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::vector<v1::Topic> listed, ListDeletedTopics(session));
   const auto is_it = [&topic](const v1::Topic& other) { return other.topic().topic_id() == topic.topic().topic_id(); };
-  return std::any_of(listed->begin(), listed->end(), is_it) ? client::Error() : NoDeletedTopic(topic.topic().name());
+  return std::any_of(listed.begin(), listed.end(), is_it) ? client::Error() : NoDeletedTopic(topic.topic().name());
 }
 
 int DeleteTopic(Session& session, const TopicDeleteOptions& options) {

@@ -78,9 +78,8 @@ Result<Batch> SliceBatch(const Batch& batch, int64_t first_offset, int64_t end_o
 
   // The slice gets a new CRC, which must not vouch for damaged bytes.
   if (crc32c::Value(batch.content.view()) != batch.crc32c) return CorruptBatchError(batch, "fails its CRC check");
-  const Result<Bytes> opened = OpenBatch(batch);
-  if (!opened.ok()) return opened.error();
-  const Bytes& records = *opened;
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const Bytes opened, OpenBatch(batch));
+  const Bytes& records = opened;
   const std::optional<size_t> skipped = BytesOfFirstRecords(records.view(), first - batch.base_offset);
   const std::optional<size_t> kept = skipped ? BytesOfFirstRecords(records.view().substr(*skipped), end - first) : std::nullopt;
   if (!kept) return CorruptBatchError(batch, "does not hold " + std::to_string(batch.record_count) + " records");
@@ -105,9 +104,8 @@ Result<Chunk> SliceChunk(Chunk chunk, int64_t first_offset, int64_t end_offset) 
   std::erase_if(chunk.batches, [&](const Batch& batch) { return batch.end_offset() <= first_offset || batch.base_offset >= end_offset; });
   for (Batch& batch : chunk.batches) {
     if (batch.base_offset >= first_offset && batch.end_offset() <= end_offset) continue;
-    Result<Batch> slice = SliceBatch(batch, first_offset, end_offset);
-    if (!slice.ok()) return slice.error();
-    batch = *std::move(slice);
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(Batch slice, SliceBatch(batch, first_offset, end_offset));
+    batch = std::move(slice);
   }
   chunk.first_offset = first_offset;
   chunk.end_offset = end_offset;

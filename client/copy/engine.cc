@@ -334,10 +334,9 @@ class Engine::Impl {
                        std::to_string(chunk.end_offset) + ", and the next offset is " + std::to_string(run.read_offset));
     }
     const int64_t end_offset = std::min(chunk.end_offset, run.stop_offset());
-    Result<Chunk> slice = SliceChunk(std::move(chunk), run.read_offset, end_offset);
-    if (!slice.ok()) return slice.error();
-    if (run.job.check) run.job.check->Advance(*slice);
-    Write(run, *std::move(slice));
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(Chunk slice, SliceChunk(std::move(chunk), run.read_offset, end_offset));
+    if (run.job.check) run.job.check->Advance(slice);
+    Write(run, std::move(slice));
     return {};
   }
 

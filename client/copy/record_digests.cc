@@ -19,9 +19,8 @@ constexpr Duration kDigestPollTimeout = std::chrono::milliseconds(20);
 Error AddToDigest(const Chunk& chunk, int64_t end_offset, RangeDigest* digest) {
   digest->end_offset = std::min(chunk.end_offset, end_offset);
   for (const Batch& batch : chunk.batches) {
-    const Result<Bytes> records = OpenBatch(batch);
-    if (!records.ok()) return records.error();
-    client::WireWalk walk(records->view());
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const Bytes records, OpenBatch(batch));
+    client::WireWalk walk(records.view());
     for (int64_t offset = batch.base_offset; offset < digest->end_offset && walk.Next(); ++offset) {
       digest->records.push_back(
           {.offset = offset, .append_timestamp_ms = batch.append_timestamp_ms, .crc32c = crc32c::Value(walk.bytes())});

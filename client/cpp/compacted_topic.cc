@@ -97,18 +97,17 @@ Result<CompactedTopic::Writer> CompactedTopic::TakeWriter() {
 }
 
 Result<RecordMetadata> CompactedTopic::Write(std::string_view key, std::optional<std::string_view> value, KeyCondition condition) {
-  Result<Writer> writer = TakeWriter();
-  if (!writer.ok()) return writer.error();
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(Writer writer, TakeWriter());
   v1::ProduceRequest request;
   request.mutable_topic()->set_name(topic_);
-  request.set_partition_count(writer->partition_count);
+  request.set_partition_count(writer.partition_count);
   v1::ProduceItem& item = *request.add_items();
   if (condition.kind == KeyCondition::Kind::kOffset) item.set_expected_key_offset(condition.offset);
   item.set_expected_key_absent(condition.kind == KeyCondition::Kind::kAbsent);
   v1::RecordBatch& batch = *item.mutable_batch();
-  batch.set_producer_id(writer->producer_id);
-  batch.set_producer_epoch(writer->epoch);
-  batch.set_base_sequence(writer->next_sequence++);
+  batch.set_producer_id(writer.producer_id);
+  batch.set_producer_epoch(writer.epoch);
+  batch.set_base_sequence(writer.next_sequence++);
   v1::Record& record = *batch.mutable_records()->add_records();
   record.set_key(std::string(key));
   if (value) record.set_value(std::string(*value));
@@ -117,7 +116,7 @@ Result<RecordMetadata> CompactedTopic::Write(std::string_view key, std::optional
   // After any other failure the write may still be in flight, so its producer id is not used again.
   if (error.ok() || error.reason() == reasons::kKeyChanged) {
     const std::lock_guard lock(mutex_);
-    idle_writers_.push_back(*writer);
+    idle_writers_.push_back(writer);
   }
   if (!error.ok()) return error;
   const v1::ProduceResult& result = response.results(0);

@@ -57,14 +57,13 @@ Result<std::unique_ptr<Lock>> Lock::Elect(Client& client, const LockOptions& opt
 Result<std::unique_ptr<Lock>> Lock::Take(Client& client, const LockOptions& options, const std::string* value) {
   const MonotonicTime begin = client.clock().Now();
   const auto left = [&] { return options.wait.value_or(Duration::max()) - (client.clock().Now() - begin); };
-  const Result<std::string> first = MeetBrokers(client);
-  if (!first.ok()) return first.error();
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::string first, MeetBrokers(client));
   std::unique_ptr<Lock> lock;
   while (true) {
     // A session that was lost in the queue has protected nothing: a new one queues again.
     if (lock == nullptr || !lock->held()) {
       lock.reset(new Lock(client, options));
-      lock->address_ = *first;
+      lock->address_ = first;
     }
     Error error = lock->AskTurn(value, std::min(left(), kTurn));
     if (error.ok()) return lock;

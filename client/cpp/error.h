@@ -137,3 +137,11 @@ class [[nodiscard]] Result {
 };
 
 }  // namespace flotilla::client
+
+// As FLOTILLA_ASSIGN_OR_RETURN, for a client::Result.
+#define FLOTILLA_ASSIGN_OR_RETURN_ERROR(target, ...) FLOTILLA_ERROR_IN_LINE(__LINE__, target, __VA_ARGS__)
+#define FLOTILLA_ERROR_IN_LINE(line, target, ...) FLOTILLA_ERROR_THROUGH(line, target, __VA_ARGS__)
+#define FLOTILLA_ERROR_THROUGH(line, target, ...)                          \
+  auto flotilla_result_##line = (__VA_ARGS__);                             \
+  if (!flotilla_result_##line.ok()) return flotilla_result_##line.error(); \
+  target = *std::move(flotilla_result_##line)  // NOLINT(bugprone-macro-parentheses): it may be a declaration

@@ -41,10 +41,9 @@ Result<FetchedMessage> GroupConsumer::Next(Duration wait) { return core_->Next(w
 
 Error GroupConsumer::Run(const std::function<void(const FetchedMessage& records)>& handle) {
   while (true) {
-    const Result<FetchedMessage> records = core_->Next(kRunWait);
-    if (!records.ok()) return records.error();
-    if (!records->batches.empty()) {
-      handle(*records);
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const FetchedMessage records, core_->Next(kRunWait));
+    if (!records.batches.empty()) {
+      handle(records);
     } else if (core_->interrupted() || core_->at_end()) {
       return {};
     }

@@ -66,17 +66,16 @@ Result<FetchedMessage> GroupConsumerCore::NextUntil(std::unique_lock<std::mutex>
     }
     if (Error error = Refusal(client_.clock().Now()); !error.ok()) return error;
     if (interrupted_) return FetchedMessage{};
-    Result<ConsumerEvent> event = reader_->Next(Duration::zero());
-    if (!event.ok()) return event.error();
-    switch (event->kind) {
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(ConsumerEvent event, reader_->Next(Duration::zero()));
+    switch (event.kind) {
       case ConsumerEvent::Kind::kRecords:
-        if (auto records = TakeRecords(*std::move(event))) return *std::move(records);
+        if (auto records = TakeRecords(std::move(event))) return *std::move(records);
         continue;
       case ConsumerEvent::Kind::kCaughtUp:
-        if (auto* place = places_.Find({.topic = event->topic, .partition = event->partition})) place->caught_up = true;
+        if (auto* place = places_.Find({.topic = event.topic, .partition = event.partition})) place->caught_up = true;
         continue;
       case ConsumerEvent::Kind::kPartitionError:
-        if (Error error = TakeError(*event); !error.ok()) return error;
+        if (Error error = TakeError(event); !error.ok()) return error;
         continue;
       case ConsumerEvent::Kind::kEnded:
       case ConsumerEvent::Kind::kNothing: break;

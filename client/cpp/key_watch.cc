@@ -53,9 +53,8 @@ KeyWatch::~KeyWatch() {
 }
 
 Error KeyWatch::Open() {
-  const Result<std::string> address = address_.empty() ? MeetBrokers(client_) : BrokerAfter(client_, address_);
-  if (!address.ok()) return address.error();
-  address_ = *address;
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::string address, address_.empty() ? MeetBrokers(client_) : BrokerAfter(client_, address_));
+  address_ = address;
   silent_for_ = {};
   inbox_ = std::make_shared<Inbox>();
   stream_ = client_.ConnectionTo(address_)->Open("/flotilla.v1.CoordinationService/Watch", {}, inbox_);

@@ -130,10 +130,9 @@ Error Transact(Client& client, const std::function<Error(Transaction&)>& body, c
 Error Process(Client& client, const ProcessOptions& options, const std::function<Error(Batch, Transaction&)>& body) {
   TransactionalMember member(client, options);
   while (!options.stop.stop_requested()) {
-    const Result<v1::PollResponse> response = member.Poll();
-    if (!response.ok()) return response.error();
-    if (response->records().empty()) continue;
-    const std::vector<ConsumedRecord> batch = ConsumedRecordsOf(*response);
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const v1::PollResponse response, member.Poll());
+    if (response.records().empty()) continue;
+    const std::vector<ConsumedRecord> batch = ConsumedRecordsOf(response);
     v1::CommitRequest request = member.CommitRequest();
     if (Error error = CollectWrites([&](Transaction& transaction) { return body(batch, transaction); }, request); !error.ok()) return error;
     if (Error error = CommitBatch(client, request); !error.ok()) return error;

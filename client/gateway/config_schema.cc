@@ -68,10 +68,9 @@ SettingField AddressField(std::optional<config::Address>* field, uint16_t exampl
 template <typename Field, typename Value>
 SettingField RangeField(Field* field, Value min, Value max, Result<Value> (*parse)(std::string_view), std::string (*format)(Value)) {
   const auto set = [field, min, max, parse, format](std::string_view text) -> Status {
-    const Result<Value> value = parse(text);
-    if (!value.ok()) return value.status();
-    if (*value < min || *value > max) return BadValue("use a value from " + format(min) + " to " + format(max));
-    *field = static_cast<Field>(*value);
+    FLOTILLA_ASSIGN_OR_RETURN(const Value value, parse(text));
+    if (value < min || value > max) return BadValue("use a value from " + format(min) + " to " + format(max));
+    *field = static_cast<Field>(value);
     return {};
   };
   return {.text = format(static_cast<Value>(*field)), .set = set};
@@ -106,9 +105,8 @@ SettingField ListField(std::vector<std::string>* field, Result<std::string> (*pa
   const auto set = [field, parse](std::string_view text) -> Status {
     field->clear();
     for (const std::string& item : config::SplitList(text)) {
-      const Result<std::string> parsed = parse(cli::LowerCase(item));
-      if (!parsed.ok()) return parsed.status();
-      field->push_back(*parsed);
+      FLOTILLA_ASSIGN_OR_RETURN(const std::string parsed, parse(cli::LowerCase(item)));
+      field->push_back(parsed);
     }
     return {};
   };

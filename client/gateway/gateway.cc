@@ -18,9 +18,8 @@ Result<client::ClientOptions> ClientOptionsOf(const GatewayConfig& settings) {
   options.brokers.push_back(settings.brokers);
   options.tls = settings.cluster_tls;
   if (!settings.api_key_file.empty()) {
-    const Result<std::string> text = ReadTextFile(settings.api_key_file);
-    if (!text.ok()) return text.status();
-    options.api_key = text->substr(0, text->find_last_not_of(" \t\r\n") + 1);
+    FLOTILLA_ASSIGN_OR_RETURN(const std::string text, ReadTextFile(settings.api_key_file));
+    options.api_key = text.substr(0, text.find_last_not_of(" \t\r\n") + 1);
     if (options.api_key.empty()) return Status(Reason::kInvalidArgument, "cluster.api_key_file is empty: " + settings.api_key_file);
   }
   client::Error error = client::ReadTlsKeys(options.tls).error();
@@ -52,9 +51,8 @@ void CollectRackBytes(http::MetricWriter& writer, const NodeRacks& racks) {
 }  // namespace
 
 Result<std::unique_ptr<Gateway>> Gateway::Open(EventLoop& loop, const GatewayConfig& settings) {
-  Result<client::ClientOptions> client_options = ClientOptionsOf(settings);
-  if (!client_options.ok()) return client_options.status();
-  std::unique_ptr<Gateway> opened(new Gateway(loop, settings, *std::move(client_options)));
+  FLOTILLA_ASSIGN_OR_RETURN(client::ClientOptions client_options, ClientOptionsOf(settings));
+  std::unique_ptr<Gateway> opened(new Gateway(loop, settings, std::move(client_options)));
   FLOTILLA_RETURN_IF_ERROR(opened->WatchClusterKeys());
   FLOTILLA_RETURN_IF_ERROR(opened->OpenListeners());
   return opened;
@@ -77,9 +75,8 @@ Status Gateway::WatchClusterKeys() {
   if (options.ca_file.empty()) return {};
   const tls::KeyFiles files = {.authorities = options.ca_file, .certificate = options.cert_file, .key = options.key_file};
   const tls::KeyFiles names = {.authorities = "cluster.ca", .certificate = "cluster.cert", .key = "cluster.key"};
-  Result<std::unique_ptr<tls::KeyWatch>> watch = tls::KeyWatch::Open(files, tls::Use::kClient, names, loop_.clock());
-  if (!watch.ok()) return watch.status();
-  cluster_key_watch_ = *std::move(watch);
+  FLOTILLA_ASSIGN_OR_RETURN(std::unique_ptr<tls::KeyWatch> watch, tls::KeyWatch::Open(files, tls::Use::kClient, names, loop_.clock()));
+  cluster_key_watch_ = std::move(watch);
   cluster_keys_ = cluster_key_watch_->keys();
   cluster_key_watcher_ = StartReloadThread([this] { cluster_key_watch_->Look(); });
   return {};
@@ -87,9 +84,8 @@ Status Gateway::WatchClusterKeys() {
 
 Status Gateway::OpenListeners() {
   if (config_.tls.enabled()) {
-    Result<std::unique_ptr<TlsContext>> context = TlsContext::Open(config_.tls, loop_.clock());
-    if (!context.ok()) return context.status();
-    tls_ = *std::move(context);
+    FLOTILLA_ASSIGN_OR_RETURN(std::unique_ptr<TlsContext> context, TlsContext::Open(config_.tls, loop_.clock()));
+    tls_ = std::move(context);
   }
   if (config_.listen) {
     const auto connections_max = static_cast<size_t>(config_.connections_max);
@@ -112,9 +108,8 @@ Status Gateway::OpenListeners() {
 }
 
 Status Gateway::OpenListener(ListenerOptions options, std::unique_ptr<Listener>& listener) {
-  Result<std::unique_ptr<Listener>> opened = Listener::Open(loop_, std::move(options));
-  if (!opened.ok()) return opened.status();
-  listener = *std::move(opened);
+  FLOTILLA_ASSIGN_OR_RETURN(std::unique_ptr<Listener> opened, Listener::Open(loop_, std::move(options)));
+  listener = std::move(opened);
   return {};
 }
 

@@ -67,9 +67,8 @@ void DeclareFlags(CLI::App& app, Flags& flags) {
 Result<GatewayConfig> ConfigOf(const Flags& flags) {
   ConfigSources sources{.file_name = flags.config_file, .overrides = flags.overrides};
   if (!flags.config_file.empty()) {
-    const Result<std::string> text = ReadTextFile(flags.config_file);
-    if (!text.ok()) return text.status();
-    sources.file_text = *text;
+    FLOTILLA_ASSIGN_OR_RETURN(const std::string text, ReadTextFile(flags.config_file));
+    sources.file_text = text;
   }
   return LoadConfig(sources);
 }

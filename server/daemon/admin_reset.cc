@@ -39,9 +39,8 @@ int ResetAdmin(const std::string& directory, const Talk& talk) {
 }
 
 Result<std::string> ReadAdminReset(const std::string& directory) {
-  const Result<std::optional<std::string>> content = storage::ReadWholeFile(AdminResetPath(directory));
-  if (!content.ok()) return content.status();
-  return content->value_or("");
+  FLOTILLA_ASSIGN_OR_RETURN(const std::optional<std::string> content, storage::ReadWholeFile(AdminResetPath(directory)));
+  return content.value_or("");
 }
 
 void ForgetAdminReset(const std::string& directory) {

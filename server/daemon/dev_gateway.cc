@@ -100,9 +100,8 @@ Result<std::string> FindGatewayProgram() {
 
 Result<std::unique_ptr<DevGateway>> DevGateway::Start(const DevGatewayOptions& options, const config::Config& node,
                                                       ReadyCallback on_ready) {
-  const Result<std::string> program = FindGatewayProgram();
-  if (!program.ok()) return program.status();
-  std::vector<std::string> command = GatewayCommand(*program, options, node);
+  FLOTILLA_ASSIGN_OR_RETURN(const std::string program, FindGatewayProgram());
+  std::vector<std::string> command = GatewayCommand(program, options, node);
   std::vector<char*> argv;
   argv.reserve(command.size() + 1);
   for (std::string& argument : command) argv.push_back(argument.data());

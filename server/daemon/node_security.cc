@@ -60,9 +60,8 @@ Result<std::unique_ptr<NodeSecurity>> NodeSecurity::Start(const config::Config& 
   if (config.tls.mode == TlsMode::kOff) return security;
   const std::vector<NamedKeyFiles> files = KeyFilesOf(config.tls);
   for (const auto& [named, watch] : {std::pair{&files[0], &security->clients_}, std::pair{&files[1], &security->peers_}}) {
-    Result<std::unique_ptr<tls::KeyWatch>> opened = tls::KeyWatch::Open(named->files, named->use, named->keys, clock);
-    if (!opened.ok()) return opened.status();
-    *watch = *std::move(opened);
+    FLOTILLA_ASSIGN_OR_RETURN(std::unique_ptr<tls::KeyWatch> opened, tls::KeyWatch::Open(named->files, named->use, named->keys, clock));
+    *watch = std::move(opened);
   }
   for (const auto& [keys, trust] :
        {std::pair{security->clients_.get(), &security->trusted_clients_}, std::pair{security->peers_.get(), &security->trusted_peers_}}) {

@@ -19,9 +19,8 @@ Result<Decision> DecideAccessChange(const ChangeAccess& request, const Image& im
           .With("feature_level", image.feature_level())
           .With("needed", feature::kAccessControl.level);
     }
-    Result<std::vector<Record>> records = request.decide(image, context);
-    if (!records.ok()) return records.status();
-    return Decision{.records = *std::move(records), .outcome = {}};
+    FLOTILLA_ASSIGN_OR_RETURN(std::vector<Record> records, request.decide(image, context));
+    return Decision{.records = std::move(records), .outcome = {}};
   });
 }
 

@@ -47,22 +47,21 @@ std::vector<NodeId> NodesForReset(const Topic& topic, const Image& image, uint64
 }
 
 Result<Decision> Begin(const ResetPartition& request, const Image& image, const Context& context) {
-  const Result<PartitionChoice> choice = SelectPartition(request.topic, request.partition, image);
-  if (!choice.ok()) return choice.status();
-  FLOTILLA_RETURN_IF_ERROR(CheckPossible(*choice, request, image));
-  const std::vector<NodeId> nodes = NodesForReset(*choice->topic, image, context.seed);
+  FLOTILLA_ASSIGN_OR_RETURN(const PartitionChoice choice, SelectPartition(request.topic, request.partition, image));
+  FLOTILLA_RETURN_IF_ERROR(CheckPossible(choice, request, image));
+  const std::vector<NodeId> nodes = NodesForReset(*choice.topic, image, context.seed);
   if (nodes.empty()) {
-    return Refuse(Refusal::kNotEnoughNodes, "no live, active node has capacity for partition " + choice->name() + "; start one")
+    return Refuse(Refusal::kNotEnoughNodes, "no live, active node has capacity for partition " + choice.name() + "; start one")
         .With("replication_factor", uint64_t{1})
         .With("live_nodes", image.NodesForReplicas().size());
   }
   Record out;
   record::PartitionBegunAnew& record = *out.mutable_partition_begun_anew();
-  record.set_group_id(choice->partition->group.value());
+  record.set_group_id(choice.partition->group.value());
   record.set_next_group_id(image.next_group.value());
   for (const NodeId node : nodes) record.add_replicas()->set_node_id(node.value());
   record.set_at_ms(context.now_ms);
-  return Decision{.records = {std::move(out)}, .outcome = {.topic = choice->topic->id}};
+  return Decision{.records = {std::move(out)}, .outcome = {.topic = choice.topic->id}};
 }
 
 }  // namespace

@@ -62,9 +62,8 @@ Status CheckReplicaCapacity(const Topic& topic, size_t replicas, const Image& im
 
 Result<Decision> Change(const SetReplicationFactor& request, const Image& image) {
   // Every topic has a partition 0.
-  const Result<PartitionChoice> choice = SelectPartition(request.topic, 0, image);
-  if (!choice.ok()) return choice.status();
-  const Topic& topic = *choice->topic;
+  FLOTILLA_ASSIGN_OR_RETURN(const PartitionChoice choice, SelectPartition(request.topic, 0, image));
+  const Topic& topic = *choice.topic;
   const bool grows = request.replication_factor > int64_t{topic.replication_factor};
   // Lowering the factor needs no additional nodes.
   const Status possible = CheckReplicationFactor(request.replication_factor, image);

@@ -45,9 +45,8 @@ void RaiseRevisionMin(const Image& image, int64_t now_ms, Decision* decision) {
 
 Result<Decision> ChangeTopicMode(const SetTopicMode& request, const Image& image, int64_t now_ms) {
   FLOTILLA_RETURN_IF_ERROR(CheckLevel("a topic's mode", feature::kCopies.level, image));
-  const Result<const Topic*> selected = SelectTopic(request.topic, image);
-  if (!selected.ok()) return selected.status();
-  const Topic& topic = **selected;
+  FLOTILLA_ASSIGN_OR_RETURN(const Topic* selected, SelectTopic(request.topic, image));
+  const Topic& topic = *selected;
   FLOTILLA_RETURN_IF_ERROR(CheckModeVersion(topic, request.expected_version));
   const ModeState& before = ModeStateOf(topic);
   ModeState after = before;

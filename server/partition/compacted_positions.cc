@@ -82,15 +82,13 @@ Result<storage::Entry> ReadCompacted(const storage::LogReader& log, GroupId grou
   LogIndex next = std::max(compacted.PositionOf(offset), NearestEntry(log, group, mark->index, offset));
   // The first entry is nearly always the right one, so it is read alone.
   for (LogIndex end = next + 1; next < end;) {
-    const Result<std::vector<storage::Entry>> entries = log.Read(group, next, end, {.bytes = kWalkBytes});
-    if (!entries.ok()) return entries.status();
-    for (const storage::Entry& entry : *entries) {
+    FLOTILLA_ASSIGN_OR_RETURN(const std::vector<storage::Entry> entries, log.Read(group, next, end, {.bytes = kWalkBytes}));
+    for (const storage::Entry& entry : entries) {
       if (IsAbout(entry, *segment, offset)) return entry;
     }
-    const Result<storage::LogBounds> bounds = log.Bounds(group);
-    if (!bounds.ok()) return bounds.status();
-    next = entries->back().index() + 1;
-    end = bounds->last_index() + 1;
+    FLOTILLA_ASSIGN_OR_RETURN(const storage::LogBounds bounds, log.Bounds(group));
+    next = entries.back().index() + 1;
+    end = bounds.last_index() + 1;
   }
   return NothingCompacted(group, offset);
 }

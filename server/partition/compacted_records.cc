@@ -34,10 +34,9 @@ Result<CompactedRun> ReadRun(const Bytes& payload, ByteReader* in) {
   const std::string_view header = in->Take(kBatchHeaderBytes);
   const std::string_view records = in->Take(bytes);
   if (!in->ok()) return Corrupt("a run that is cut off");
-  Result<BatchHeader> decoded = DecodeBatchHeader(header);
-  if (!decoded.ok()) return decoded.status();
-  if (run.record_count == 0 || decoded->codec != Codec::kNone) return Corrupt("a run without records, or a compressed one");
-  run.header = *decoded;
+  FLOTILLA_ASSIGN_OR_RETURN(BatchHeader decoded, DecodeBatchHeader(header));
+  if (run.record_count == 0 || decoded.codec != Codec::kNone) return Corrupt("a run without records, or a compressed one");
+  run.header = decoded;
   run.records = payload.Slice(static_cast<size_t>(records.data() - payload.data()), records.size());
   return run;
 }
@@ -81,10 +80,8 @@ Result<Bytes> Plain(const Bytes& stored, Codec codec, size_t bytes) {
 }
 
 Result<CompactedBatch> OpenNew(const storage::Entry& entry) {
-  const Result<BatchHeader> header = DecodeBatchHeader(entry.payload.view());
-  if (!header.ok()) return header.status();
-  const Result<Bytes> records = Plain(RecordsOf(entry.payload), header->codec, header->uncompressed_bytes);
-  if (!records.ok()) return records.status();
+  FLOTILLA_ASSIGN_OR_RETURN(const BatchHeader header, DecodeBatchHeader(entry.payload.view()));
+  FLOTILLA_ASSIGN_OR_RETURN(const Bytes records, Plain(RecordsOf(entry.payload), header.codec, header.uncompressed_bytes));
   CompactedBatch batch;
   batch.header.from = entry.header.base_offset;
   batch.header.to = entry.header.end_offset();
@@ -92,8 +89,8 @@ Result<CompactedBatch> OpenNew(const storage::Entry& entry) {
                         .record_count = entry.header.record_count,
                         .leader_epoch = entry.term(),
                         .deleted_since_ms = kDeletedNow,
-                        .header = *header,
-                        .records = *records});
+                        .header = header,
+                        .records = records});
   return batch;
 }
 
@@ -107,27 +104,23 @@ Result<CompactedBatch> OpenEntry(const storage::Entry& entry) {
 }
 
 Result<CompactedHeader> DecodeCompactedHeader(std::string_view payload) {
-  const Result<Front> front = ReadFront(payload);
-  if (!front.ok()) return front.status();
-  return front->header;
+  FLOTILLA_ASSIGN_OR_RETURN(const Front front, ReadFront(payload));
+  return front.header;
 }
 
 Result<CompactedBatch> DecodeCompacted(const Bytes& payload) {
-  const Result<Front> front = ReadFront(payload.view());
-  if (!front.ok()) return front.status();
-  const Result<Bytes> runs =
-      Plain(payload.Slice(kCompactedHeaderBytes, payload.size() - kCompactedHeaderBytes), front->header.codec, front->uncompressed_bytes);
-  if (!runs.ok()) return runs.status();
-  ByteReader in(runs->view());
-  CompactedBatch batch{.header = front->header, .runs = {}};
-  batch.runs.reserve(std::min<size_t>(front->runs, runs->size() / kCompactedRunBytes));
+  FLOTILLA_ASSIGN_OR_RETURN(const Front front, ReadFront(payload.view()));
+  FLOTILLA_ASSIGN_OR_RETURN(const Bytes runs, Plain(payload.Slice(kCompactedHeaderBytes, payload.size() - kCompactedHeaderBytes),
+                                                    front.header.codec, front.uncompressed_bytes));
+  ByteReader in(runs.view());
+  CompactedBatch batch{.header = front.header, .runs = {}};
+  batch.runs.reserve(std::min<size_t>(front.runs, runs.size() / kCompactedRunBytes));
   Offset next = batch.header.from;
-  for (uint32_t i = 0; i < front->runs; ++i) {
-    Result<CompactedRun> run = ReadRun(*runs, &in);
-    if (!run.ok()) return run.status();
-    if (run->base_offset < next || run->end_offset() > batch.header.to) return Corrupt("runs out of order");
-    next = run->end_offset();
-    batch.runs.push_back(*std::move(run));
+  for (uint32_t i = 0; i < front.runs; ++i) {
+    FLOTILLA_ASSIGN_OR_RETURN(CompactedRun run, ReadRun(runs, &in));
+    if (run.base_offset < next || run.end_offset() > batch.header.to) return Corrupt("runs out of order");
+    next = run.end_offset();
+    batch.runs.push_back(std::move(run));
   }
   if (!in.AtEnd()) return Corrupt("something behind the last run");
   return batch;

@@ -57,14 +57,13 @@ Result<BatchSelection> SelectBatches(std::span<const storage::Entry> entries, co
     } else if (entry.header.record_count != 0 && entry.header.end_offset() > rule.from) {
       if (entry.header.base_offset >= rule.end) break;
       if (!selected.batches.empty() && selected.bytes + entry.payload.size() > rule.bytes_max) break;
-      Result<FetchedBatch> batch = FetchedBatchOf(entry);
-      if (!batch.ok()) return batch.status();
-      const TransactionId transaction = std::exchange(batch->header.transaction, {});
-      if (rule.transactions != nullptr && rule.transactions->IsAborted(transaction, batch->base_offset)) {
+      FLOTILLA_ASSIGN_OR_RETURN(FetchedBatch batch, FetchedBatchOf(entry));
+      const TransactionId transaction = std::exchange(batch.header.transaction, {});
+      if (rule.transactions != nullptr && rule.transactions->IsAborted(transaction, batch.base_offset)) {
         selected.skipped_bytes += entry.bytes();
       } else {
         selected.bytes += entry.payload.size();
-        selected.batches.push_back(*std::move(batch));
+        selected.batches.push_back(std::move(batch));
       }
       selected.next_offset = entry.header.end_offset();
     }

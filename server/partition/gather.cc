@@ -50,9 +50,8 @@ class Gatherer {
   Status FindPosition() {
     if (at().position == LogIndex{} && call_.source) at().position = call_.source->position;
     if (at().position == LogIndex{}) {
-      const Result<storage::EntryHeader> header = log_.FindOffset(call_.group, at().next);
-      if (!header.ok()) return header.status();
-      at().position = header->index;
+      FLOTILLA_ASSIGN_OR_RETURN(const storage::EntryHeader header, log_.FindOffset(call_.group, at().next));
+      at().position = header.index;
     }
     if (at().position < call_.last) return {};
     return Status(Reason::kDataLoss, "the record at offset " + std::to_string(at().next.value()) + " of group " +
@@ -89,10 +88,9 @@ class Gatherer {
       at() = {.next = entry.header.end_offset(), .position = at().position + 1};
       return {};
     }
-    Result<CompactedBatch> batch = OpenEntry(entry);
-    if (!batch.ok()) return batch.status();
-    for (const CompactedRun& run : batch->runs) read_bytes_ += run.records.size();
-    at().open = std::make_shared<const CompactedBatch>(*std::move(batch));
+    FLOTILLA_ASSIGN_OR_RETURN(CompactedBatch batch, OpenEntry(entry));
+    for (const CompactedRun& run : batch.runs) read_bytes_ += run.records.size();
+    at().open = std::make_shared<const CompactedBatch>(std::move(batch));
     return TakeOpen();
   }
 
@@ -113,15 +111,14 @@ class Gatherer {
     const std::string_view set = run.records.view();
     for (RecordWalk walk(set.substr(FindRecord(set, static_cast<uint32_t>(offset - run.base_offset)))); !Full() && walk.Next(); ++offset) {
       const RecordView& record = walk.record();
-      const Result<Fate> fate = FateOf(record, offset);
-      if (!fate.ok()) return fate.status();
-      if (*fate != Fate::kDropped) {
+      FLOTILLA_ASSIGN_OR_RETURN(const Fate fate, FateOf(record, offset));
+      if (fate != Fate::kDropped) {
         out_.records.push_back({.record = record,
                                 .origin = run.origin(),
                                 .index = at().position,
                                 .offset = offset,
                                 .deleted_since_ms = record.deletes() ? deleted_since_ms : 0,
-                                .replaced = *fate == Fate::kReplaced});
+                                .replaced = fate == Fate::kReplaced});
         taken_bytes_ += record.framed.size();
       }
       at().next = offset + 1;
@@ -139,10 +136,9 @@ class Gatherer {
     const OffsetMap::Verdict verdict = offset_map_->Judge(*record.key, offset);
     if (verdict == OffsetMap::Verdict::kReplaced) return Fate::kDropped;
     if (verdict == OffsetMap::Verdict::kStays || call_.rows_void) return Fate::kMayBeNewest;
-    const Result<std::optional<KeyPosition>> stored = StoredPosition(log_, call_.group, *record.key);
-    if (!stored.ok()) return stored.status();
-    if (!stored->has_value() || (*stored)->offset <= offset) return Fate::kMayBeNewest;
-    return offset_map_->Counts((*stored)->offset) ? Fate::kDropped : Fate::kReplaced;
+    FLOTILLA_ASSIGN_OR_RETURN(const std::optional<KeyPosition> stored, StoredPosition(log_, call_.group, *record.key));
+    if (!stored.has_value() || stored->offset <= offset) return Fate::kMayBeNewest;
+    return offset_map_->Counts(stored->offset) ? Fate::kDropped : Fate::kReplaced;
   }
 
   const GatherCall& call_;

@@ -66,9 +66,8 @@ Result<FoundKeys> DecodeFoundKeys(std::string_view payload) {
   FoundKeys found{.from = Offset{in.Little<uint64_t>()}, .to = Offset{in.Little<uint64_t>()}, .time_ms = in.Little<int64_t>()};
   while (!in.AtEnd()) {
     const std::string_view key = in.TakeSized();
-    const Result<KeyPosition> position = DecodeKeyPosition(in.Take(kKeyPositionBytes));
-    if (!position.ok()) return position.status();
-    found.keys.emplace_back(key, *position);
+    FLOTILLA_ASSIGN_OR_RETURN(const KeyPosition position, DecodeKeyPosition(in.Take(kKeyPositionBytes)));
+    found.keys.emplace_back(key, position);
   }
   if (!in.ok() || found.to < found.from) return Unreadable("a list of keys in " + std::to_string(payload.size()) + " bytes");
   return found;

@@ -51,11 +51,9 @@ class RecordsByPosition {
   }
 
   Status Open(const KeyPosition& position) {
-    const Result<storage::Entry> entry = EntryOf(position);
-    if (!entry.ok()) return entry.status();
-    Result<CompactedBatch> batch = OpenEntry(*entry);
-    if (!batch.ok()) return batch.status();
-    entry_ = RecordFinder(std::move(batch->runs));
+    FLOTILLA_ASSIGN_OR_RETURN(const storage::Entry entry, EntryOf(position));
+    FLOTILLA_ASSIGN_OR_RETURN(CompactedBatch batch, OpenEntry(entry));
+    entry_ = RecordFinder(std::move(batch.runs));
     return {};
   }
 
@@ -85,9 +83,8 @@ class KeyResolver {
     for (size_t i = 0; i < call.keys.size() && bytes_ < call.bytes_max; ++i) {
       std::optional<KeyPosition> position = memory_.positions[i];
       if (!position && !memory_.rows_void) {
-        Result<std::optional<KeyPosition>> stored = StoredPosition(log_, group_, call.keys[i]);
-        if (!stored.ok()) return stored.status();
-        position = *stored;
+        FLOTILLA_ASSIGN_OR_RETURN(std::optional<KeyPosition> stored, StoredPosition(log_, group_, call.keys[i]));
+        position = stored;
       }
       answer.records.emplace_back();
       if (position) FLOTILLA_RETURN_IF_ERROR(Take(*position, &answer.records.back()));
@@ -161,11 +158,10 @@ class KeyResolver {
       if (found->size() == call.count || scanned == kRowsMax) break;
       const bool from_memory = has_recent && (rows.empty() || recent->first <= rows.key());
       last = from_memory ? recent->first : std::string(rows.key());
-      const Result<KeyPosition> position = from_memory ? Result<KeyPosition>(recent->second) : rows.position();
-      if (!position.ok()) return position.status();
+      FLOTILLA_ASSIGN_OR_RETURN(const KeyPosition position, from_memory ? Result<KeyPosition>(recent->second) : rows.position());
       if (!rows.empty() && rows.key() == last) rows.Next();
       if (from_memory) ++recent;
-      if (HasRecord(*position)) found->emplace_back(last, *position);
+      if (HasRecord(position)) found->emplace_back(last, position);
     }
     *upto = std::move(last);
     return {};
@@ -216,9 +212,8 @@ class KeyResolver {
     std::sort(missing.begin(), missing.end());
     for (const auto& [offset, number] : missing) {
       if (number >= records.size()) continue;
-      Result<KeyedRecord> record = records_.Read(found[number].second, call.prefetch.get());
-      if (!record.ok()) return record.status();
-      records[number] = *std::move(record);
+      FLOTILLA_ASSIGN_OR_RETURN(KeyedRecord record, records_.Read(found[number].second, call.prefetch.get()));
+      records[number] = std::move(record);
       CountAndTruncate(records[number]->record.size(), call.bytes_max, &records);
     }
     if (records.size() < found.size()) answer.upto = found[records.size() - 1].first;
@@ -235,10 +230,9 @@ class KeyResolver {
 
   Status Take(const KeyPosition& position, std::optional<KeyedRecord>* out) {
     if (!HasRecord(position)) return {};
-    Result<KeyedRecord> record = records_.Read(position, nullptr);
-    if (!record.ok()) return record.status();
-    bytes_ += record->record.size();
-    *out = *std::move(record);
+    FLOTILLA_ASSIGN_OR_RETURN(KeyedRecord record, records_.Read(position, nullptr));
+    bytes_ += record.record.size();
+    *out = std::move(record);
     return {};
   }
 
@@ -252,10 +246,9 @@ class KeyResolver {
 }  // namespace
 
 Result<std::optional<KeyPosition>> StoredPosition(const storage::LogReader& log, GroupId group, std::string_view key) {
-  const Result<std::optional<Bytes>> row = log.GetState(group, KeyRowName(key));
-  if (!row.ok()) return row.status();
-  if (!row->has_value()) return std::optional<KeyPosition>();
-  const Result<KeyPosition> position = DecodeKeyPosition((*row)->view());
+  FLOTILLA_ASSIGN_OR_RETURN(const std::optional<Bytes> row, log.GetState(group, KeyRowName(key)));
+  if (!row.has_value()) return std::optional<KeyPosition>();
+  const Result<KeyPosition> position = DecodeKeyPosition(row->view());
   if (!position.ok()) return Status(Reason::kDataLoss, std::string(position.status().message()));
   return std::optional(*position);
 }

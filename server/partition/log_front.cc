@@ -36,14 +36,13 @@ bool Pass(const MetBatch& batch, const FrontRule& rule, LogFront* front) {
 
 Status PassCompacted(const storage::Entry& entry, const Segment& segment, const FrontRule& rule, LogFront* front) {
   if (!IsCompactedEntry(entry.header)) return {};
-  const Result<CompactedBatch> compacted = DecodeCompacted(entry.payload);
-  if (!compacted.ok()) return compacted.status();
-  if (compacted->header.pass != segment.begin) return {};
+  FLOTILLA_ASSIGN_OR_RETURN(const CompactedBatch compacted, DecodeCompacted(entry.payload));
+  if (compacted.header.pass != segment.begin) return {};
   // Runs are compressed together: each counts with its share of the entry.
   uint64_t stored_left = entry.payload.size();
   uint64_t plain_left = 0;
-  for (const CompactedRun& run : compacted->runs) plain_left += kCompactedRunBytes + run.records.size();
-  for (const CompactedRun& run : compacted->runs) {
+  for (const CompactedRun& run : compacted.runs) plain_left += kCompactedRunBytes + run.records.size();
+  for (const CompactedRun& run : compacted.runs) {
     const uint64_t plain = kCompactedRunBytes + run.records.size();
     const MetBatch batch{
         .end = run.end_offset(), .bytes = stored_left * plain / std::max(plain_left, plain), .appended_ms = run.header.append_timestamp_ms};
@@ -51,17 +50,16 @@ Status PassCompacted(const storage::Entry& entry, const Segment& segment, const 
     plain_left -= plain;
     if (!Pass(batch, rule, front)) return {};
   }
-  front->next = std::max(front->next, compacted->header.to);
+  front->next = std::max(front->next, compacted.header.to);
   return {};
 }
 
 Status PassNew(const storage::Entry& entry, const FrontRule& rule, LogFront* front) {
   if (!entry.header.has_records()) return {};
-  const Result<BatchHeader> header = DecodeBatchHeader(entry.payload.view());
-  if (!header.ok()) return header.status();
+  FLOTILLA_ASSIGN_OR_RETURN(const BatchHeader header, DecodeBatchHeader(entry.payload.view()));
   FrontRule by_age = rule;
   by_age.retention_bytes = -1;
-  Pass({.end = entry.header.end_offset(), .bytes = entry.payload.size(), .appended_ms = header->append_timestamp_ms}, by_age, front);
+  Pass({.end = entry.header.end_offset(), .bytes = entry.payload.size(), .appended_ms = header.append_timestamp_ms}, by_age, front);
   return {};
 }
 

@@ -96,13 +96,11 @@ Sameness CompareInMemory(const RepeatedBatch& repeated, const Context& context) 
 }
 
 Result<bool> CompareInLog(const RepeatedBatch& repeated, const storage::LogReader& log, GroupId group) {
-  const Result<storage::EntryHeader> position = log.FindOffset(group, repeated.base_offset);
-  if (!position.ok()) return position.status();
+  FLOTILLA_ASSIGN_OR_RETURN(const storage::EntryHeader position, log.FindOffset(group, repeated.base_offset));
   Comparison comparison(repeated);
-  for (LogIndex index = position->index;; ++index) {
-    const Result<std::vector<storage::Entry>> entries = log.Read(group, index, index + 1, {.bytes = 1, .entries = 1});
-    if (!entries.ok()) return entries.status();
-    if (const std::optional<bool> same = comparison.Add(entries->front())) return *same;
+  for (LogIndex index = position.index;; ++index) {
+    FLOTILLA_ASSIGN_OR_RETURN(const std::vector<storage::Entry> entries, log.Read(group, index, index + 1, {.bytes = 1, .entries = 1}));
+    if (const std::optional<bool> same = comparison.Add(entries.front())) return *same;
   }
 }
 

@@ -38,19 +38,17 @@ Result<TimeMatch> SearchSegment(const Segment& segment, const TimeSearch& search
     if (mark.before_ms < search.timestamp_ms || mark.from <= from) at = std::max(at, mark.index);  // nothing before it can match
   }
   while (at < search.last) {
-    const Result<std::vector<storage::Entry>> entries = log.Read(group, at, search.last, {});
-    if (!entries.ok()) return entries.status();
-    for (const storage::Entry& entry : *entries) {
+    FLOTILLA_ASSIGN_OR_RETURN(const std::vector<storage::Entry> entries, log.Read(group, at, search.last, {}));
+    for (const storage::Entry& entry : entries) {
       at = entry.index() + 1;
       if (!IsCompactedEntry(entry.header)) continue;
-      const Result<CompactedBatch> batch = OpenEntry(entry);
-      if (!batch.ok()) return batch.status();
-      if (batch->header.pass != segment.begin) continue;
-      for (const CompactedRun& run : batch->runs) {
+      FLOTILLA_ASSIGN_OR_RETURN(const CompactedBatch batch, OpenEntry(entry));
+      if (batch.header.pass != segment.begin) continue;
+      for (const CompactedRun& run : batch.runs) {
         if (run.max_timestamp_ms < search.timestamp_ms) continue;
         if (const TimeMatch match = SearchRun(run, search.timestamp_ms, from)) return match;
       }
-      if (batch->header.to == segment.end) return TimeMatch();
+      if (batch.header.to == segment.end) return TimeMatch();
     }
   }
   return TimeMatch();
@@ -61,26 +59,22 @@ Result<TimeMatch> SearchSegment(const Segment& segment, const TimeSearch& search
 Result<TimeMatch> SearchUncompacted(const TimeSearch& search, const storage::LogReader& log, GroupId group) {
   const Offset from = std::max(search.from, search.compacted.end());
   if (from >= search.to) return TimeMatch();
-  const Result<std::optional<storage::EntryHeader>> indexed = log.FindTimestamp(group, search.timestamp_ms);
-  if (!indexed.ok()) return indexed.status();
-  const std::optional<storage::EntryHeader>& candidate = *indexed;
+  FLOTILLA_ASSIGN_OR_RETURN(const std::optional<storage::EntryHeader> indexed, log.FindTimestamp(group, search.timestamp_ms));
+  const std::optional<storage::EntryHeader>& candidate = indexed;
   if (!candidate) return TimeMatch();
   LogIndex at = candidate->index;
   if (candidate->end_offset() <= from) {
-    const Result<storage::EntryHeader> first = log.FindOffset(group, from);
-    if (!first.ok()) return first.status();
-    at = first->index;
+    FLOTILLA_ASSIGN_OR_RETURN(const storage::EntryHeader first, log.FindOffset(group, from));
+    at = first.index;
   }
   for (storage::ReadLimits step{.bytes = 1, .entries = 1}; at < search.last; step = {}) {
-    const Result<std::vector<storage::Entry>> entries = log.Read(group, at, search.last, step);
-    if (!entries.ok()) return entries.status();
-    for (const storage::Entry& entry : *entries) {
+    FLOTILLA_ASSIGN_OR_RETURN(const std::vector<storage::Entry> entries, log.Read(group, at, search.last, step));
+    for (const storage::Entry& entry : entries) {
       at = entry.index() + 1;
       if (entry.header.base_offset >= search.to) return TimeMatch();
       if (!entry.header.has_records() || entry.header.max_timestamp_ms < search.timestamp_ms) continue;
-      const Result<CompactedBatch> batch = OpenEntry(entry);
-      if (!batch.ok()) return batch.status();
-      if (const TimeMatch match = SearchRun(batch->runs.front(), search.timestamp_ms, from)) return match;
+      FLOTILLA_ASSIGN_OR_RETURN(const CompactedBatch batch, OpenEntry(entry));
+      if (const TimeMatch match = SearchRun(batch.runs.front(), search.timestamp_ms, from)) return match;
     }
   }
   return TimeMatch();

@@ -153,9 +153,8 @@ Status TransactionIndex::LoadRows(const storage::LogReader& store, GroupId group
     if (!rows.ok()) return rows.status();
     if (rows->empty()) return {};
     for (const storage::LogReader::StateRow& row : *rows) {
-      const Result<AbortedRange> range = DecodeAbortedRow(row);
-      if (!range.ok()) return range.status();
-      AddAborted(*range);
+      FLOTILLA_ASSIGN_OR_RETURN(const AbortedRange range, DecodeAbortedRow(row));
+      AddAborted(range);
     }
     after = rows->back().key;
   }

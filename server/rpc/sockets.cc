@@ -80,14 +80,12 @@ Result<std::vector<Descriptor>> ListenEverywhere(const std::string& port) {
 }
 
 Result<std::vector<Descriptor>> ListenAtAll(const std::string& host, const std::string& port) {
-  Result<Addresses> addresses = Resolve(host, port);
-  if (!addresses.ok()) return addresses.status();
+  FLOTILLA_ASSIGN_OR_RETURN(Addresses addresses, Resolve(host, port));
   std::vector<Descriptor> sockets;
-  for (addrinfo* address = addresses->get(); address != nullptr; address = address->ai_next) {
+  for (addrinfo* address = addresses.get(); address != nullptr; address = address->ai_next) {
     if (!sockets.empty()) SetPort(address->ai_addr, static_cast<uint16_t>(PortOf(sockets.front().get())));
-    Result<Descriptor> socket = ListenAt(*address, /*both_families=*/false);
-    if (!socket.ok()) return socket.status();
-    sockets.push_back(*std::move(socket));
+    FLOTILLA_ASSIGN_OR_RETURN(Descriptor socket, ListenAt(*address, /*both_families=*/false));
+    sockets.push_back(std::move(socket));
   }
   return sockets;
 }

@@ -48,9 +48,8 @@ Result<Subject> ImportSubject(const v1::ExportedSubject& exported, const SecretS
   Subject subject;
   subject.set_name(name);
   for (const v1::Grant& wanted : exported.grants()) {
-    Result<SubjectGrant> grant = GrantOf(wanted);
-    if (!grant.ok()) return grant.status();
-    *subject.add_grants() = *std::move(grant);
+    FLOTILLA_ASSIGN_OR_RETURN(SubjectGrant grant, GrantOf(wanted));
+    *subject.add_grants() = std::move(grant);
   }
   FLOTILLA_RETURN_IF_ERROR(ApplyQuota(exported.quota(), &subject));
   if (name.starts_with(kRolePrefix) && !subject.limits().empty()) return InvalidField("quota", "is set for the role " + Quoted(name));
@@ -177,9 +176,8 @@ Result<ImportPlan> PlanAccessImport(const AccessImport& request, const std::stri
     plan.response.add_changed_subjects(name);
   }
   FLOTILLA_RETURN_IF_ERROR(CheckSubjectCountAfter(plan.records, image));
-  Result<std::vector<metadata::Record>> records = UnlessLockingOut(image, std::move(plan.records));
-  if (!records.ok()) return records.status();
-  plan.records = *std::move(records);
+  FLOTILLA_ASSIGN_OR_RETURN(std::vector<metadata::Record> records, UnlessLockingOut(image, std::move(plan.records)));
+  plan.records = std::move(records);
   return plan;
 }
 

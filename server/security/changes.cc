@@ -60,10 +60,9 @@ Result<Subject> CopyOf(const Image& image, const std::string& name, Whom whom) {
 
 decltype(ChangeAccess::decide) Editing(const std::string& name, Whom whom, const Edit& edit, bool force = false) {
   return [name, whom, edit, force](const Image& image, const Context& context) -> Result<Records> {
-    Result<Subject> subject = CopyOf(image, name, whom);
-    if (!subject.ok()) return subject.status();
-    FLOTILLA_RETURN_IF_ERROR(edit(image, context, &*subject));
-    Records records = RecordsOf(image, *std::move(subject));
+    FLOTILLA_ASSIGN_OR_RETURN(Subject subject, CopyOf(image, name, whom));
+    FLOTILLA_RETURN_IF_ERROR(edit(image, context, &subject));
+    Records records = RecordsOf(image, std::move(subject));
     if (force) return records;
     return UnlessLockingOut(image, std::move(records));
   };
@@ -282,11 +281,10 @@ ChangeAccess ChangeOf(const v1::AddGrantsRequest& request) {
   const Edit edit = [request](const Image& image, const Context&, Subject* subject) {
     FLOTILLA_RETURN_IF_ERROR(CheckGrantCount(request.grants_size()));
     for (const v1::Grant& wanted : request.grants()) {
-      const Result<SubjectGrant> grant = GrantOf(wanted);
-      if (!grant.ok()) return grant.status();
+      FLOTILLA_ASSIGN_OR_RETURN(const SubjectGrant grant, GrantOf(wanted));
       FLOTILLA_RETURN_IF_ERROR(CheckImpersonationGrant(wanted, image));
-      FLOTILLA_RETURN_IF_ERROR(CheckGrantSupported(*grant, image));
-      if (FindGrant(*subject, *grant) == subject->grants().end()) *subject->add_grants() = *grant;
+      FLOTILLA_RETURN_IF_ERROR(CheckGrantSupported(grant, image));
+      if (FindGrant(*subject, grant) == subject->grants().end()) *subject->add_grants() = grant;
     }
     return CheckGrantCount(subject->grants_size());
   };
@@ -297,12 +295,11 @@ ChangeAccess ChangeOf(const v1::RemoveGrantsRequest& request) {
   const Edit edit = [request](const Image&, const Context&, Subject* subject) {
     FLOTILLA_RETURN_IF_ERROR(CheckGrantCount(request.grants_size()));
     for (const v1::Grant& wanted : request.grants()) {
-      const Result<SubjectGrant> grant = GrantOf(wanted);
-      if (!grant.ok()) return grant.status();
-      const auto at = FindGrant(*subject, *grant);
+      FLOTILLA_ASSIGN_OR_RETURN(const SubjectGrant grant, GrantOf(wanted));
+      const auto at = FindGrant(*subject, grant);
       if (at == subject->grants().end()) {
-        return Refuse(Refusal::kGrantNotFound, std::string("no grant ") + (grant->deny() ? "forbids " : "allows ") +
-                                                   Quoted(subject->name()) + " in these words to " + Describe(NeedOf(*grant)) +
+        return Refuse(Refusal::kGrantNotFound, std::string("no grant ") + (grant.deny() ? "forbids " : "allows ") +
+                                                   Quoted(subject->name()) + " in these words to " + Describe(NeedOf(grant)) +
                                                    "; see `flotilla acl list`");
       }
       subject->mutable_grants()->erase(at);

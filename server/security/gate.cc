@@ -92,14 +92,13 @@ class Gate::OpenCall final : public CallContext {
     if (image == nullptr || rule_->Has(kOpen)) return {};
     // A call that waits for records may still be open when access control is enabled.
     if (ModeOf(*image) != Mode::kOff || rule_->Has(kStream) || rule_->Has(kOut)) {
-      Result<std::set<Need>> needs = NeedsOf(*image, *rule_, request);
-      if (!needs.ok()) return needs.status();
+      FLOTILLA_ASSIGN_OR_RETURN(std::set<Need> needs, NeedsOf(*image, *rule_, request));
       // As in Kafka, a denied group is reported before its topics.
-      std::vector<Need> ordered(needs->begin(), needs->end());
+      std::vector<Need> ordered(needs.begin(), needs.end());
       std::ranges::stable_partition(ordered, [](const Need& need) { return need.kind == Kind::kGroup; });
       FLOTILLA_RETURN_IF_ERROR(Check(*image, ordered));
       const MutexLock lock(mutex_);
-      needs_ = *std::move(needs);
+      needs_ = std::move(needs);
     } else {
       FLOTILLA_RETURN_IF_ERROR(Check(*image, {}));  // the node may have joined its cluster since the call began
     }
@@ -280,9 +279,8 @@ class Gate::OpenCall final : public CallContext {
     }
     const MutexLock lock(mutex_);
     if (identified_as_of_ == image.version) return {};
-    const Result<Identity> again = Identify(image, call_info_);
-    if (!again.ok()) return again.status();
-    if (again->user != identity_.user) return Refuse(Refusal::kUnauthenticated, "the certificate now maps to another user; call again");
+    FLOTILLA_ASSIGN_OR_RETURN(const Identity again, Identify(image, call_info_));
+    if (again.user != identity_.user) return Refuse(Refusal::kUnauthenticated, "the certificate now maps to another user; call again");
     identified_as_of_ = image.version;
     return {};
   }

@@ -30,20 +30,18 @@ Result<PasswordKeys> KeysOfCredential(tls::Hash hash, const v1::ScramCredential&
   if (credential.salted_password().empty()) return PasswordKeys();
   const size_t bytes = tls::DigestBytes(hash);
   FLOTILLA_RETURN_IF_ERROR(CheckBytes("scram_credentials.salted_password", credential.salted_password(), bytes, bytes));
-  const Result<PasswordKeys> parameters = ParametersOf("scram_credentials", credential);
-  if (!parameters.ok()) return parameters.status();
-  return WithSaltedPassword(hash, credential.salted_password(), *parameters);
+  FLOTILLA_ASSIGN_OR_RETURN(const PasswordKeys parameters, ParametersOf("scram_credentials", credential));
+  return WithSaltedPassword(hash, credential.salted_password(), parameters);
 }
 
 Status ImportKeys(tls::Hash hash, const std::string& field, const v1::ExportedPassword& exported, Subject* user) {
   const size_t bytes = tls::DigestBytes(hash);
   FLOTILLA_RETURN_IF_ERROR(CheckBytes(field + ".stored_key", exported.stored_key(), bytes, bytes));
   FLOTILLA_RETURN_IF_ERROR(CheckBytes(field + ".server_key", exported.server_key(), bytes, bytes));
-  Result<PasswordKeys> keys = ParametersOf(field, exported);
-  if (!keys.ok()) return keys.status();
-  keys->set_stored_key(exported.stored_key());
-  keys->set_server_key(exported.server_key());
-  SetKeysFor(hash, *keys, user->mutable_password());
+  FLOTILLA_ASSIGN_OR_RETURN(PasswordKeys keys, ParametersOf(field, exported));
+  keys.set_stored_key(exported.stored_key());
+  keys.set_server_key(exported.server_key());
+  SetKeysFor(hash, keys, user->mutable_password());
   return {};
 }
 
@@ -67,12 +65,10 @@ Status ApplyScramCredentials(const ScramCredentials& credentials, const std::str
   FLOTILLA_RETURN_IF_ERROR(metadata::CheckLevel("a SCRAM credential", feature::kScramCredentials.level, image));
   std::set<tls::Hash> seen;
   for (const v1::ScramCredential& credential : credentials) {
-    const Result<tls::Hash> hash = HashOf(credential.mechanism());
-    if (!hash.ok()) return hash.status();
-    if (!seen.insert(*hash).second) return InvalidField("scram_credentials", "name a mechanism twice; name each once");
-    const Result<PasswordKeys> keys = KeysOfCredential(*hash, credential);
-    if (!keys.ok()) return keys.status();
-    SetKeysFor(*hash, *keys, user->mutable_password());
+    FLOTILLA_ASSIGN_OR_RETURN(const tls::Hash hash, HashOf(credential.mechanism()));
+    if (!seen.insert(hash).second) return InvalidField("scram_credentials", "name a mechanism twice; name each once");
+    FLOTILLA_ASSIGN_OR_RETURN(const PasswordKeys keys, KeysOfCredential(hash, credential));
+    SetKeysFor(hash, keys, user->mutable_password());
   }
   user->mutable_password()->set_token_key(token_key);
   if (DescribeScramCredentials(*user).empty()) user->clear_password();

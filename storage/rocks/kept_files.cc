@@ -64,11 +64,9 @@ Result<std::vector<uint64_t>> KeptFiles::Retired() {
   std::vector<uint64_t> retired;
   if (!PathExists(directory())) return retired;
   // In this order: a file that is made and kept between the two lists must not look deleted.
-  const Result<std::set<uint64_t>> kept = List(directory(), kKeptSuffix);
-  if (!kept.ok()) return kept.status();
-  const Result<std::set<uint64_t>> live = List(database_, kWalSuffix);
-  if (!live.ok()) return live.status();
-  std::set_difference(kept->begin(), kept->end(), live->begin(), live->end(), std::back_inserter(retired));
+  FLOTILLA_ASSIGN_OR_RETURN(const std::set<uint64_t> kept, List(directory(), kKeptSuffix));
+  FLOTILLA_ASSIGN_OR_RETURN(const std::set<uint64_t> live, List(database_, kWalSuffix));
+  std::set_difference(kept.begin(), kept.end(), live.begin(), live.end(), std::back_inserter(retired));
   if (retired.empty()) return retired;
   // Make RocksDB's deletion durable first: after a power failure it must not replay a WAL file with punched holes.
   if (const rocksdb::Status synced = Sync(database_); !synced.ok()) return Status(Reason::kDirectoryUnusable, synced.ToString());
@@ -89,10 +87,9 @@ Status KeptFiles::Remove(uint64_t file) {
 
 Status KeptFiles::Thin(uint64_t file, std::vector<Extent> needed) const {
   const std::string path = PathOf(file);
-  const Result<FileHandle> opened = OpenFile(path, O_WRONLY);
-  if (!opened.ok()) return opened.status();
+  FLOTILLA_ASSIGN_OR_RETURN(const FileHandle opened, OpenFile(path, O_WRONLY));
   struct stat found{};
-  if (::fstat(opened->get(), &found) != 0) return FileError("stat", path, errno);
+  if (::fstat(opened.get(), &found) != 0) return FileError("stat", path, errno);
   if (found.st_nlink > 1) return Status(Reason::kDirectoryUnusable, path + " has a hard link elsewhere, which holes would damage");
   const auto page_down = [](uint64_t offset) { return static_cast<off_t>(offset / kPageBytes * kPageBytes); };
   std::sort(needed.begin(), needed.end());
@@ -100,7 +97,7 @@ Status KeptFiles::Thin(uint64_t file, std::vector<Extent> needed) const {
   off_t from = 0;
   for (const Extent& extent : needed) {
     const off_t to = page_down(extent.begin);
-    if (from < to && ::fallocate(opened->get(), FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, from, to - from) != 0) {
+    if (from < to && ::fallocate(opened.get(), FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, from, to - from) != 0) {
       return FileError("punch a hole in", path, errno);
     }
     from = std::max(from, page_down(extent.end + kPageBytes - 1));

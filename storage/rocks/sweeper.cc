@@ -114,10 +114,9 @@ Result<Sweeper::Measurement> Sweeper::Measure(Family family, const TableRun& run
     if (recent && before.usage.live_bytes > CompactionBudget(engine_.FreeBytes())) return before;
   }
   const Time::time_point began = Time::now();
-  const Result<TableUsage> usage = MeasureUsage(engine_, family, run, deleted);
-  if (!usage.ok()) return usage.status();
+  FLOTILLA_ASSIGN_OR_RETURN(const TableUsage usage, MeasureUsage(engine_, family, run, deleted));
   const Time::duration rest = std::min<Time::duration>(kMeasureRestFactor * (Time::now() - began), kMeasureRestMax);
-  return Measurement{.usage = *usage, .version = deleted.version, .valid_until = Time::now() + rest};
+  return Measurement{.usage = usage, .version = deleted.version, .valid_until = Time::now() + rest};
 }
 
 void Sweeper::Compact(Family family, const TableRun& run, const TableUsage& usage) {

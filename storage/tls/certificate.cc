@@ -128,29 +128,25 @@ KeyPtr ReadKey(const std::string& pem) {
 bool Certificate::IsNode() const { return std::find(hosts.begin(), hosts.end(), kNodeName) != hosts.end(); }
 
 Result<std::vector<Certificate>> ParseCertificates(const std::string& pem) {
-  const Result<std::vector<CertificatePtr>> read = ReadCertificates(pem);
-  if (!read.ok()) return read.status();
+  FLOTILLA_ASSIGN_OR_RETURN(const std::vector<CertificatePtr> read, ReadCertificates(pem));
   std::vector<Certificate> all;
-  for (const CertificatePtr& one : *read) all.push_back(Describe(one.get()));
+  for (const CertificatePtr& one : read) all.push_back(Describe(one.get()));
   return all;
 }
 
 Status CheckKey(const std::string& certificates, const std::string& key) {
-  const Result<std::vector<CertificatePtr>> read = ReadCertificates(certificates);
-  if (!read.ok()) return read.status();
+  FLOTILLA_ASSIGN_OR_RETURN(const std::vector<CertificatePtr> read, ReadCertificates(certificates));
   const KeyPtr own = ReadKey(key);
   if (own == nullptr) return Wrong("holds no private key, or one with a password; openssl pkey writes it without one");
-  const bool fits = X509_check_private_key(read->front().get(), own.get()) == 1;
+  const bool fits = X509_check_private_key(read.front().get(), own.get()) == 1;
   ERR_clear_error();
   return fits ? Status() : Wrong("is the key of another certificate");
 }
 
 Status CheckIssuer(const std::string& certificates, const std::string& authorities) {
-  const Result<std::vector<CertificatePtr>> chain = ReadCertificates(certificates);
-  if (!chain.ok()) return chain.status();
-  const Result<std::vector<CertificatePtr>> roots = ReadCertificates(authorities);
-  if (!roots.ok()) return roots.status();
-  return PathToAuthority(*chain, *roots).status();
+  FLOTILLA_ASSIGN_OR_RETURN(const std::vector<CertificatePtr> chain, ReadCertificates(certificates));
+  FLOTILLA_ASSIGN_OR_RETURN(const std::vector<CertificatePtr> roots, ReadCertificates(authorities));
+  return PathToAuthority(chain, roots).status();
 }
 
 Result<std::vector<CertificatePtr>> PathToAuthority(const std::vector<CertificatePtr>& chain,

@@ -90,10 +90,9 @@ bool IsListOf(X509* authority, X509_CRL* list) {
 }
 
 Result<std::vector<Revoked>> ParseRevocations(const std::string& lists) {
-  const Result<std::vector<RevocationListPtr>> read = ReadRevocationLists(lists);
-  if (!read.ok()) return read.status();
+  FLOTILLA_ASSIGN_OR_RETURN(const std::vector<RevocationListPtr> read, ReadRevocationLists(lists));
   std::vector<Revoked> all;
-  for (const RevocationListPtr& list : *read) {
+  for (const RevocationListPtr& list : read) {
     const STACK_OF(X509_REVOKED)* const entries = X509_CRL_get_REVOKED(list.get());
     for (int i = 0; i < sk_X509_REVOKED_num(entries); ++i) {
       const X509_REVOKED* const entry = sk_X509_REVOKED_value(entries, i);
@@ -110,16 +109,14 @@ Result<std::string> Revoke(const Issued& authority, const std::string& list, con
   }
   const Result<std::vector<CertificatePtr>> signers = ReadCertificates(authority.certificate);
   X509* const signer = signers->front().get();
-  const Result<RevocationListPtr> extended = ListToExtend(signer, list);
-  if (!extended.ok()) return extended.status();
-  X509_CRL* const fresh = extended->get();
+  FLOTILLA_ASSIGN_OR_RETURN(const RevocationListPtr extended, ListToExtend(signer, list));
+  X509_CRL* const fresh = extended.get();
   const TimePtr now(ASN1_TIME_set(nullptr, static_cast<time_t>(now_s)));
   for (const std::string& text : serials) {
-    const Result<IntegerPtr> serial = ParseSerial(text);
-    if (!serial.ok()) return serial.status();
-    if (X509_CRL_get0_by_serial(fresh, nullptr, serial->get()) == 1) continue;
+    FLOTILLA_ASSIGN_OR_RETURN(const IntegerPtr serial, ParseSerial(text));
+    if (X509_CRL_get0_by_serial(fresh, nullptr, serial.get()) == 1) continue;
     X509_REVOKED* const entry = X509_REVOKED_new();
-    CHECK_EQ(X509_REVOKED_set_serialNumber(entry, serial->get()), 1);
+    CHECK_EQ(X509_REVOKED_set_serialNumber(entry, serial.get()), 1);
     CHECK_EQ(X509_REVOKED_set_revocationDate(entry, now.get()), 1);
     CHECK_EQ(X509_CRL_add0_revoked(fresh, entry), 1);
   }

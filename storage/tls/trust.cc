@@ -69,13 +69,11 @@ void Trust::Look() {
 
 Status Trust::ReadRevocations() {
   if (revocations_file_.empty()) return {};
-  Result<std::string> text = ReadRevocationsFile(revocations_file_);
-  if (!text.ok()) return text.status();
-  if (*text == revocations_) return {};
-  const Result<std::vector<Revoked>> revoked = ParseRevocations(*text);
-  if (!revoked.ok()) return revoked.status();
-  LOG(INFO) << "revocation_list_loaded file=" << revocations_file_ << " certificates=" << revoked->size();
-  revocations_ = *std::move(text);
+  FLOTILLA_ASSIGN_OR_RETURN(std::string text, ReadRevocationsFile(revocations_file_));
+  if (text == revocations_) return {};
+  FLOTILLA_ASSIGN_OR_RETURN(const std::vector<Revoked> revoked, ParseRevocations(text));
+  LOG(INFO) << "revocation_list_loaded file=" << revocations_file_ << " certificates=" << revoked.size();
+  revocations_ = std::move(text);
   return {};
 }
 

@@ -57,10 +57,6 @@ class Gateway(Service):
 
         self.broker_id = int(wait_until(f"gateway {self.number} is ready", ready)[1])
 
-    def wait_for_exit(self):
-        self._ended_on_purpose = True
-        return self.wait_for_its_end()
-
     def log_tail(self):
         return self.last_words(PRINTED_LOG_LINES)
 

@@ -20,35 +20,19 @@
 #include "raft/node/raft_host.h"
 #include "storage/memory/memory_store.h"
 #include "tests/raft_node/test_machine.h"
+#include "tests/support/forwarding_store.h"
+#include "tests/support/manual_executor.h"
 
 namespace flotilla::raft {
 
 inline constexpr GroupId kGroup{7};
 
-// Work that waits until the scene runs it.
-class ManualExecutor final : public Executor {
- public:
-  void Post(std::function<void()> work) override { work_.push_back(std::move(work)); }
-  bool RunOne() {
-    if (work_.empty()) return false;
-    const std::function<void()> work = std::move(work_.front());
-    work_.pop_front();
-    work();
-    return true;
-  }
-  void Drop() { work_.clear(); }
-  size_t size() const { return work_.size(); }
-
- private:
-  std::deque<std::function<void()>> work_;
-};
-
 // A store that refuses a number of tasks as if its queue were full, and shows what was asked of it.
-class WatchedStore final : public storage::LogStore {
+class WatchedStore final : public storage::ForwardingStore {
  public:
-  explicit WatchedStore(storage::MemoryStore& store) : store_(store) {}
+  using ForwardingStore::ForwardingStore;
   int refuse_overloaded = 0;
-  uint64_t reads = 0;  // that went to the disk
+  mutable uint64_t reads = 0;  // that went to the disk
   std::vector<storage::WriteTask> tasks;
   bool keep_tasks = false;
 
@@ -58,38 +42,12 @@ class WatchedStore final : public storage::LogStore {
       return Status(Reason::kOverloaded, "the scene refuses it");
     }
     if (keep_tasks) tasks.push_back(task);
-    return store_.Submit(std::move(task), sink);
+    return ForwardingStore::Submit(std::move(task), sink);
   }
-  std::vector<GroupId> Groups() const override { return store_.Groups(); }
-  Result<storage::GroupState> Load(GroupId group) const override { return store_.Load(group); }
-  Result<storage::GroupIdentity> Identity(GroupId group) const override { return store_.Identity(group); }
-  Result<storage::LogBounds> Bounds(GroupId group) const override { return store_.Bounds(group); }
-  Result<uint64_t> ApproximateBytes(GroupId group) const override { return store_.ApproximateBytes(group); }
   Result<std::vector<storage::Entry>> Read(GroupId group, LogIndex first, LogIndex last, storage::ReadLimits limits) const override {
-    ++const_cast<WatchedStore*>(this)->reads;
-    return store_.Read(group, first, last, limits);
+    ++reads;
+    return ForwardingStore::Read(group, first, last, limits);
   }
-  std::optional<std::vector<storage::Entry>> ReadCached(GroupId group, LogIndex first, LogIndex last,
-                                                        storage::ReadLimits limits) const override {
-    return store_.ReadCached(group, first, last, limits);
-  }
-  Result<storage::EntryHeader> FindOffset(GroupId group, Offset offset) const override { return store_.FindOffset(group, offset); }
-  Result<std::optional<storage::EntryHeader>> FindTimestamp(GroupId group, int64_t timestamp_ms) const override {
-    return store_.FindTimestamp(group, timestamp_ms);
-  }
-  Result<std::optional<Bytes>> GetState(GroupId group, std::string_view key) const override { return store_.GetState(group, key); }
-  Result<std::vector<StateRow>> ScanState(GroupId group, std::string_view prefix, std::string_view after, size_t bytes_max) const override {
-    return store_.ScanState(group, prefix, after, bytes_max);
-  }
-  Result<Bytes> ReadSnapshotChunk(GroupId group, uint64_t id, uint32_t number) const override {
-    return store_.ReadSnapshotChunk(group, id, number);
-  }
-  storage::StoreCounters Counters() const override { return store_.Counters(); }
-  storage::SyncCounters Syncs() const override { return store_.Syncs(); }
-  Status health() const override { return store_.health(); }
-
- private:
-  storage::MemoryStore& store_;
 };
 
 // Remembers every answer.

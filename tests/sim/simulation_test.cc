@@ -3,39 +3,17 @@
 
 #include <glog/logging.h>
 #include <gmock/gmock.h>
-#include <sys/wait.h>
-#include <unistd.h>
 
-#include <memory>
 #include <sstream>
 #include <string>
-#include <vector>
+
+#include "tests/sim/another_process.h"
 
 namespace flotilla::sim {
 namespace {
 
 // Failures of disks are what the runs are made of.
 const int kQuiet = FLAGS_minloglevel = google::GLOG_FATAL;
-
-// The hash as another process computes it, with memory laid out differently.
-uint64_t HashInAnotherProcess(uint64_t seed) {
-  int pipe_ends[2];
-  EXPECT_EQ(pipe(pipe_ends), 0);
-  const pid_t process = fork();
-  if (process == 0) {
-    std::vector<std::unique_ptr<std::string>> elsewhere;
-    for (size_t i = 1; i < 1000; ++i) elsewhere.push_back(std::make_unique<std::string>(i * 7 % 300, 'x'));
-    for (size_t i = 0; i < elsewhere.size(); i += 2) elsewhere[i].reset();
-    const uint64_t hash = RunSeed(seed, {}).trace_hash;
-    _exit(write(pipe_ends[1], &hash, sizeof(hash)) == sizeof(hash) ? 0 : 1);
-  }
-  close(pipe_ends[1]);
-  uint64_t hash = 0;
-  EXPECT_EQ(read(pipe_ends[0], &hash, sizeof(hash)), static_cast<ssize_t>(sizeof(hash)));
-  close(pipe_ends[0]);
-  waitpid(process, nullptr, 0);
-  return hash;
-}
 
 TEST(SimulationTest, TheSameSeedIsTheSameRun) {
   for (uint64_t seed : {3, 4, 5}) {
@@ -44,7 +22,7 @@ TEST(SimulationTest, TheSameSeedIsTheSameRun) {
     EXPECT_EQ(first.trace_hash, second.trace_hash) << "seed " << seed;
     EXPECT_EQ(first.events, second.events) << "seed " << seed;
     EXPECT_EQ(first.coverage.Encode(), second.coverage.Encode()) << "seed " << seed;
-    EXPECT_EQ(first.trace_hash, HashInAnotherProcess(seed)) << "seed " << seed;
+    EXPECT_EQ(first.trace_hash, HashInAnotherProcess([&] { return RunSeed(seed, {}).trace_hash; })) << "seed " << seed;
   }
 }
 

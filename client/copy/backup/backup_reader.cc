@@ -102,11 +102,10 @@ Result<Chunk> BlockReader::ReadRecords(const BlockRef& block) {
 Error BlockReader::Load(uint32_t file) {
   if (loaded_ == file) return {};
   const backup::v1::File& entry = manifest_.files(static_cast<int>(file));
-  Result<Bytes> content = ReadDataFile(store_, entry);
-  if (!content.ok()) return content.error();
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(Bytes content, ReadDataFile(store_, entry));
   loaded_ = file;
   name_ = DataFileName(entry);
-  content_ = std::move(*content);
+  content_ = std::move(content);
   return {};
 }
 
@@ -132,10 +131,9 @@ Error TruncateBackupAt(ObjectStore& store, int64_t time_ms, Manifest* manifest) 
   BlockReader blocks(store, *manifest);
   const auto is_later = [time_ms](const Batch& batch) { return batch.append_timestamp_ms > time_ms; };
   for (const auto& [file, entry] : straddling) {
-    const Result<Chunk> chunk = blocks.ReadRecords(entry.first);
-    if (!chunk.ok()) return chunk.error();
-    const auto later = std::find_if(chunk->batches.begin(), chunk->batches.end(), is_later);
-    TruncateBackupPartition(later == chunk->batches.end() ? chunk->end_offset : later->base_offset, entry.second);
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const Chunk chunk, blocks.ReadRecords(entry.first));
+    const auto later = std::find_if(chunk.batches.begin(), chunk.batches.end(), is_later);
+    TruncateBackupPartition(later == chunk.batches.end() ? chunk.end_offset : later->base_offset, entry.second);
   }
   return {};
 }

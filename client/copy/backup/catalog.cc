@@ -53,10 +53,9 @@ BackupSummary SummarizeBackup(const Manifest& manifest) {
 }
 
 Result<BackupCatalog> ReadBackupCatalog(ObjectStore& store) {
-  const Result<std::vector<ObjectInfo>> objects = store.List(kManifestFolder);
-  if (!objects.ok()) return objects.error();
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::vector<ObjectInfo> objects, store.List(kManifestFolder));
   BackupCatalog catalog;
-  for (const ObjectInfo& object : *objects) {
+  for (const ObjectInfo& object : objects) {
     const std::optional<std::string> id = IdOfManifestName(object.name);
     if (!id) continue;
     const Result<Manifest> manifest = ReadManifest(store, *id);
@@ -97,10 +96,9 @@ Result<Bytes> ReadDataFile(ObjectStore& store, const backup::v1::File& file) {
 }
 
 Result<DataFileSizes> ListDataFiles(ObjectStore& store) {
-  const Result<std::vector<ObjectInfo>> objects = store.List(kDataFolder);
-  if (!objects.ok()) return objects.error();
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::vector<ObjectInfo> objects, store.List(kDataFolder));
   DataFileSizes sizes;
-  for (const ObjectInfo& object : *objects) sizes[object.name] = object.size_bytes;
+  for (const ObjectInfo& object : objects) sizes[object.name] = object.size_bytes;
   return sizes;
 }
 

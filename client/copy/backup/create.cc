@@ -84,18 +84,16 @@ class BackupCreator {
     manifest_.set_format(kBackupFormat);
     manifest_.set_start_time_ms(clock_.WallMillis());
     manifest_.set_id(MakeBackupId(manifest_.start_time_ms(), GetLittle<uint32_t>(tls::SecretBytes(sizeof(uint32_t)).data())));
-    const Result<std::string> cluster_id = source_.ClusterId();
-    if (!cluster_id.ok()) return cluster_id.error();
-    manifest_.set_cluster_id(*cluster_id);
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::string cluster_id, source_.ClusterId());
+    manifest_.set_cluster_id(cluster_id);
     if (Error error = lock_.Acquire(); !error.ok()) return error;
-    Result<BackupCatalog> catalog = ReadBackupCatalog(store_);
-    if (!catalog.ok()) return catalog.error();
-    for (const DamagedManifest& damaged : catalog->damaged) observer_.on_notice("warning: " + std::string(damaged.error.message()));
-    earlier_ = std::move(catalog->backups);
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(BackupCatalog catalog, ReadBackupCatalog(store_));
+    for (const DamagedManifest& damaged : catalog.damaged) observer_.on_notice("warning: " + std::string(damaged.error.message()));
+    earlier_ = std::move(catalog.backups);
     for (const BackupSummary& other : earlier_) {
-      if (other.cluster_id == *cluster_id) continue;
+      if (other.cluster_id == cluster_id) continue;
       return BackupError(client::ErrorCode::kFailedPrecondition, "OTHER_CLUSTER",
-                         "this location has backups of cluster " + other.cluster_id + ", and this is cluster " + *cluster_id +
+                         "this location has backups of cluster " + other.cluster_id + ", and this is cluster " + cluster_id +
                              "; use another directory or prefix");
     }
     manifest_.set_sequence(earlier_.empty() ? 1 : earlier_.back().sequence + 1);
@@ -108,10 +106,9 @@ class BackupCreator {
   }
 
   Result<std::vector<TopicKey>> ListTopicKeys(const std::vector<std::string>& patterns) {
-    const Result<std::vector<SourceTopic>> listed = source_.ListTopics(patterns);
-    if (!listed.ok()) return listed.error();
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::vector<SourceTopic> listed, source_.ListTopics(patterns));
     std::vector<TopicKey> keys;
-    for (const SourceTopic& topic : *listed) keys.push_back(topic.key);
+    for (const SourceTopic& topic : listed) keys.push_back(topic.key);
     return keys;
   }
 
@@ -151,12 +148,11 @@ class BackupCreator {
   }
 
   Error SelectTopics() {
-    const Result<std::vector<TopicKey>> keys = ListTopicKeys(options_.topics);
-    if (!keys.ok()) return keys.error();
-    if (const std::string pattern = FindUnmatchedPattern(options_.topics, *keys); !pattern.empty()) {
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::vector<TopicKey> keys, ListTopicKeys(options_.topics));
+    if (const std::string pattern = FindUnmatchedPattern(options_.topics, keys); !pattern.empty()) {
       return BackupError(client::ErrorCode::kNotFound, client::reasons::kTopicNotFound, "no topic matches '" + pattern + "'");
     }
-    first_listed_ = *keys;
+    first_listed_ = keys;
     return CheckNoTopicIsHidden();
   }
 
@@ -213,11 +209,10 @@ class BackupCreator {
   }
 
   Error ReadGroupOffsets() {
-    const Result<GroupOffsets> groups = source_.ListGroupOffsets({}, first_listed_);
-    if (!groups.ok()) return groups.error();
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const GroupOffsets groups, source_.ListGroupOffsets({}, first_listed_));
     std::map<std::string, std::string> ids;
     for (const TopicKey& key : first_listed_) ids[key.name] = key.id;
-    for (const auto& [group, offsets] : *groups) {
+    for (const auto& [group, offsets] : groups) {
       for (const CommittedOffset& offset : offsets) {
         backup::v1::CommittedOffset& stored = group_offsets_[{.name = offset.topic, .id = ids[offset.topic]}].emplace_back();
         stored.set_group(group);
@@ -244,9 +239,8 @@ class BackupCreator {
   }
 
   Error ReadQueues() {
-    Result<QueueStates> states = source_.ExportQueues({}, first_listed_);
-    if (!states.ok()) return states.error();
-    queues_ = std::move(*states);
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(QueueStates states, source_.ExportQueues({}, first_listed_));
+    queues_ = std::move(states);
     return earlier_.empty() || options_.full ? Error() : CheckNoConsumerIsHidden();
   }
 
@@ -329,12 +323,10 @@ class BackupCreator {
 
   // Lists the topics again: a worker's outputs may be in a topic or a partition that is newer than the first listing.
   Error ReadEndOffsets() {
-    Result<RecoveryTimes> recoveries = options_.list_recoveries();
-    if (!recoveries.ok()) return recoveries.error();
-    recoveries_ = std::move(*recoveries);
-    const Result<std::vector<SourceTopic>> listed = source_.ListTopics(options_.topics);
-    if (!listed.ok()) return listed.error();
-    for (const SourceTopic& found : *listed) {
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(RecoveryTimes recoveries, options_.list_recoveries());
+    recoveries_ = std::move(recoveries);
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::vector<SourceTopic> listed, source_.ListTopics(options_.topics));
+    for (const SourceTopic& found : listed) {
       TopicBackup& topic = topics_[found.key];
       topic.live.topic = found;
       if (Error error = WithoutLeaderless(&BackupCreator::StartInFull, topic); !error.ok()) return error;
@@ -346,12 +338,10 @@ class BackupCreator {
   Error StartInFull(TopicBackup& topic) {
     SkipLeaderless(topic);
     LiveTopic& live = topic.live;
-    Result<std::vector<PartitionOffsets>> offsets = source_.ListOffsets(live.topic);
-    if (!offsets.ok()) return offsets.error();
-    Result<std::vector<int64_t>> read_since = source_.ReadSince(live.topic);
-    if (!read_since.ok()) return read_since.error();
-    live.offsets = std::move(*offsets);
-    live.read_since_ms = std::move(*read_since);
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(std::vector<PartitionOffsets> offsets, source_.ListOffsets(live.topic));
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(std::vector<int64_t> read_since, source_.ReadSince(live.topic));
+    live.offsets = std::move(offsets);
+    live.read_since_ms = std::move(read_since);
     live.recovery_time_ms.clear();
     topic.pass_stop_offsets.clear();
     const std::map<int32_t, int64_t>& recovered = recoveries_[live.topic.key.id];
@@ -381,8 +371,7 @@ class BackupCreator {
   // Each topic continues the newest backup that has it with all its files.
   Error ContinueEarlierBackups() {
     if (options_.full || earlier_.empty()) return {};
-    const Result<DataFileSizes> sizes = ListDataFiles(store_);
-    if (!sizes.ok()) return sizes.error();
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const DataFileSizes sizes, ListDataFiles(store_));
     std::map<TopicKey, TopicBackup*> undecided;
     for (auto& [key, topic] : topics_) {
       if (topic.state == State::kCopying) undecided[key] = &topic;
@@ -390,13 +379,12 @@ class BackupCreator {
     const auto is_undecided = [&undecided](const TopicKey& key) { return undecided.contains(key); };
     for (auto summary = earlier_.rbegin(); summary != earlier_.rend(); ++summary) {
       if (std::none_of(summary->topics.begin(), summary->topics.end(), is_undecided)) continue;
-      const Result<Manifest> earlier = ReadManifest(store_, summary->id);
-      if (!earlier.ok()) return earlier.error();
+      FLOTILLA_ASSIGN_OR_RETURN_ERROR(const Manifest earlier, ReadManifest(store_, summary->id));
       const auto first_file = static_cast<uint32_t>(manifest_.files_size());
-      manifest_.mutable_files()->MergeFrom(earlier->files());
-      for (const backup::v1::Topic& base : earlier->topics()) {
+      manifest_.mutable_files()->MergeFrom(earlier.files());
+      for (const backup::v1::Topic& base : earlier.topics()) {
         const auto found = undecided.find({.name = base.name(), .id = base.topic_id()});
-        if (found != undecided.end() && DecideOnBase(*found->second, base, first_file, *sizes)) undecided.erase(found);
+        if (found != undecided.end() && DecideOnBase(*found->second, base, first_file, sizes)) undecided.erase(found);
       }
     }
     return {};
@@ -518,10 +506,9 @@ class BackupCreator {
     topic.state = State::kDone;
     if (!BackupTopicHasPolicy(topic.entry, "compact") || ++topic.extensions > kBackupExtensionsMax) return {};
     SkipLeaderless(topic);
-    const Result<std::vector<PartitionOffsets>> offsets = source_.ListOffsets(topic.live.topic);
-    if (!offsets.ok()) return offsets.error();
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::vector<PartitionOffsets> offsets, source_.ListOffsets(topic.live.topic));
     for (size_t i = 0; i < topic.pass_stop_offsets.size(); ++i) {
-      const int64_t stable = (*offsets)[i].last_stable_offset;
+      const int64_t stable = offsets[i].last_stable_offset;
       if (stable <= topic.pass_stop_offsets[i]) continue;
       if (!BackupHasGapFrom(topic.entry.partitions(static_cast<int>(i)), topic.pass_first_offsets[i])) continue;
       topic.pass_stop_offsets[i] = stable;
@@ -537,18 +524,16 @@ class BackupCreator {
       if (!topic.live.topic.skipped_partitions.empty()) undecided[key] = topic.live.topic.skipped_partitions;
     }
     if (undecided.empty()) return {};
-    const Result<DataFileSizes> sizes = ListDataFiles(store_);
-    if (!sizes.ok()) return sizes.error();
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const DataFileSizes sizes, ListDataFiles(store_));
     const auto is_undecided = [&undecided](const TopicKey& key) { return undecided.contains(key) && !undecided.at(key).empty(); };
     for (auto summary = earlier_.rbegin(); summary != earlier_.rend(); ++summary) {
       if (std::ranges::none_of(summary->topics, is_undecided)) continue;
-      const Result<Manifest> earlier = ReadManifest(store_, summary->id);
-      if (!earlier.ok()) return earlier.error();
+      FLOTILLA_ASSIGN_OR_RETURN_ERROR(const Manifest earlier, ReadManifest(store_, summary->id));
       const auto first_file = static_cast<uint32_t>(manifest_.files_size());
-      manifest_.mutable_files()->MergeFrom(earlier->files());
-      for (const backup::v1::Topic& base : earlier->topics()) {
+      manifest_.mutable_files()->MergeFrom(earlier.files());
+      for (const backup::v1::Topic& base : earlier.topics()) {
         const TopicKey key{.name = base.name(), .id = base.topic_id()};
-        std::erase_if(undecided[key], [&](int32_t index) { return KeepPartition(topics_.at(key), base, index, first_file, *sizes); });
+        std::erase_if(undecided[key], [&](int32_t index) { return KeepPartition(topics_.at(key), base, index, first_file, sizes); });
       }
     }
     return {};
@@ -565,10 +550,9 @@ class BackupCreator {
   }
 
   Error CheckRecoveries() {
-    Result<RecoveryTimes> now = options_.list_recoveries();
-    if (!now.ok()) return now.error();
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(RecoveryTimes now, options_.list_recoveries());
     for (const auto& [key, topic] : topics_) {
-      if (!now->contains(key.id) || now->at(key.id) == recoveries_[key.id]) continue;
+      if (!now.contains(key.id) || now.at(key.id) == recoveries_[key.id]) continue;
       return BackupError(client::ErrorCode::kAborted, "BACKUP_OVERTAKEN",
                          "topic " + key.name + " had an unsafe recovery during the backup; run the backup again");
     }
@@ -584,17 +568,15 @@ class BackupCreator {
     }
     DropUnusedBlocks(&manifest_);
     manifest_.set_end_time_ms(clock_.WallMillis());
-    const Result<Bytes> content = EncodeManifest(manifest_);
-    if (!content.ok()) return content.error();
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const Bytes content, EncodeManifest(manifest_));
     // Never report a backup that a restore would reject.
-    if (const Result<Manifest> decoded = DecodeManifest(manifest_.id(), *content); !decoded.ok()) return decoded.error();
-    const Result<DataFileSizes> sizes = ListDataFiles(store_);
-    if (!sizes.ok()) return sizes.error();
+    if (const Result<Manifest> decoded = DecodeManifest(manifest_.id(), content); !decoded.ok()) return decoded.error();
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const DataFileSizes sizes, ListDataFiles(store_));
     for (const backup::v1::File& file : manifest_.files()) {
-      if (Error error = CheckDataFileListed(*sizes, file); !error.ok()) return error;
+      if (Error error = CheckDataFileListed(sizes, file); !error.ok()) return error;
     }
     if (Error error = KeepGoing(); !error.ok()) return error;
-    return store_.Put(ManifestName(manifest_.id()), *content);
+    return store_.Put(ManifestName(manifest_.id()), content);
   }
 
   Source& source_;

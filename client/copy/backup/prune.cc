@@ -11,25 +11,22 @@ namespace flotilla::copy {
 namespace {
 
 Result<std::vector<BackupSummary>> ListBackupsToPrune(ObjectStore& store) {
-  const Result<BackupCatalog> catalog = ReadBackupCatalog(store);
-  if (!catalog.ok()) return catalog.error();
-  if (catalog->damaged.empty()) return catalog->backups;
-  return catalog->damaged.front().error.Prefixed("nothing is pruned until this manifest is repaired or deleted");
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const BackupCatalog catalog, ReadBackupCatalog(store));
+  if (catalog.damaged.empty()) return catalog.backups;
+  return catalog.damaged.front().error.Prefixed("nothing is pruned until this manifest is repaired or deleted");
 }
 
 // By backup: why it is not usable. Empty: it is.
 Result<std::vector<std::string>> FindUnusableBackups(ObjectStore& store, const std::vector<BackupSummary>& all) {
-  const Result<DataFileSizes> sizes = ListDataFiles(store);
-  if (!sizes.ok()) return sizes.error();
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const DataFileSizes sizes, ListDataFiles(store));
   std::vector<std::string> reasons;
   bool had_topics = false;
   for (const BackupSummary& summary : all) {
-    const Result<Manifest> manifest = ReadManifest(store, summary.id);
-    if (!manifest.ok()) return manifest.error();
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const Manifest manifest, ReadManifest(store, summary.id));
     std::string& reason = reasons.emplace_back(had_topics && summary.topics.empty() ? "it has no topic" : "");
     had_topics = had_topics || !summary.topics.empty();
-    for (const backup::v1::File& file : manifest->files()) {
-      if (reason.empty()) reason = CheckDataFileListed(*sizes, file).message();
+    for (const backup::v1::File& file : manifest.files()) {
+      if (reason.empty()) reason = CheckDataFileListed(sizes, file).message();
     }
     if (!summary.unavailable.empty()) reason = DescribeUnavailable(summary.unavailable.front());
   }
@@ -38,33 +35,29 @@ Result<std::vector<std::string>> FindUnusableBackups(ObjectStore& store, const s
 
 // Prunes the backups that are `expired`, and older than `keep` usable ones.
 Result<PrunePlan> PlanPruneOf(ObjectStore& store, size_t keep, const std::function<bool(const BackupSummary&)>& expired, int64_t now_ms) {
-  const Result<std::vector<BackupSummary>> all = ListBackupsToPrune(store);
-  if (!all.ok()) return all.error();
-  const Result<std::vector<std::string>> unusable = FindUnusableBackups(store, *all);
-  if (!unusable.ok()) return unusable.error();
-  auto newer_usable = static_cast<size_t>(std::ranges::count(*unusable, ""));
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::vector<BackupSummary> all, ListBackupsToPrune(store));
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::vector<std::string> unusable, FindUnusableBackups(store, all));
+  auto newer_usable = static_cast<size_t>(std::ranges::count(unusable, ""));
   PrunePlan plan;
   std::set<std::string> needed;
   std::set<std::string> released;
   std::set<std::string> finished;
-  for (size_t i = 0; i < all->size(); ++i) {
-    const BackupSummary& summary = (*all)[i];
-    const Result<Manifest> manifest = ReadManifest(store, summary.id);
-    if (!manifest.ok()) return manifest.error();
-    const bool usable = (*unusable)[i].empty();
+  for (size_t i = 0; i < all.size(); ++i) {
+    const BackupSummary& summary = all[i];
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const Manifest manifest, ReadManifest(store, summary.id));
+    const bool usable = unusable[i].empty();
     if (usable) --newer_usable;
     const bool pruned = expired(summary) && newer_usable >= keep;
     if (pruned) plan.backups.push_back(summary.id);
     const bool superseded = !summary.unavailable.empty() && newer_usable > 0;
-    if (!pruned && !usable && !superseded) plan.unusable.push_back("backup " + summary.id + " does not count, because " + (*unusable)[i]);
+    if (!pruned && !usable && !superseded) plan.unusable.push_back("backup " + summary.id + " does not count, because " + unusable[i]);
     finished.insert(summary.id);
-    for (const backup::v1::File& file : manifest->files()) (pruned ? released : needed).insert(DataFileName(file));
+    for (const backup::v1::File& file : manifest.files()) (pruned ? released : needed).insert(DataFileName(file));
   }
-  plan.kept_backups = all->size() - plan.backups.size();
+  plan.kept_backups = all.size() - plan.backups.size();
   for (const char* folder : {kDataFolder, kManifestFolder}) {
-    const Result<std::vector<ObjectInfo>> objects = store.List(folder);
-    if (!objects.ok()) return objects.error();
-    for (const ObjectInfo& object : *objects) {
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::vector<ObjectInfo> objects, store.List(folder));
+    for (const ObjectInfo& object : objects) {
       // An unfinished Put is named NAME.RANDOM.tmp. Files with other names than ours are never deleted.
       const bool temporary = object.name.ends_with(".tmp");
       const std::string name = temporary ? object.name.substr(0, object.name.rfind('.', object.name.size() - 5)) : object.name;

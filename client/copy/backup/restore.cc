@@ -80,9 +80,8 @@ class BackupRestorer {
 
   Error ReadCluster() {
     if (const Result<std::string> id = sink_.ClusterId(); !id.ok()) return id.error();
-    const Result<std::vector<v1::Topic>> listed = sink_.ListTopics({});
-    if (!listed.ok()) return listed.error();
-    for (const v1::Topic& topic : *listed) existing_[topic.topic().name()] = topic;
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::vector<v1::Topic> listed, sink_.ListTopics({}));
+    for (const v1::Topic& topic : listed) existing_[topic.topic().name()] = topic;
     return {};
   }
 
@@ -98,9 +97,8 @@ class BackupRestorer {
   Error ReadBackup() {
     const Result<std::string> id = ChooseBackup(store_, options_, std::bind_front(&BackupRestorer::IsBeingRestored, this));
     if (!id.ok()) return id.error();
-    Result<Manifest> manifest = ReadManifest(store_, *id);
-    if (!manifest.ok()) return manifest.error();
-    manifest_ = std::move(*manifest);
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(Manifest manifest, ReadManifest(store_, *id));
+    manifest_ = std::move(manifest);
     report_.backup_id = *id;
     if (const std::string pattern = FindUnmatchedPattern(options_.topics, SummarizeBackup(manifest_).topics); !pattern.empty()) {
       return BackupNotFound("no topic of backup " + *id + " matches '" + pattern + "'");
@@ -155,12 +153,10 @@ class BackupRestorer {
   // A subscription by prefix would get all records of the new topic, which it has processed under the old name.
   Error CheckSubscribers() {
     if (options_.new_name.empty() || options_.new_name == topics_.front().stored->name() || topics_.front().topic) return {};
-    const Result<std::vector<std::string>> subscribers = sink_.ListSubscribers(options_.new_name);
-    if (!subscribers.ok()) return subscribers.error();
-    const Result<std::vector<std::string>> of_origin = sink_.ListSubscribers(topics_.front().stored->name());
-    if (!of_origin.ok()) return of_origin.error();
-    const auto both = std::ranges::find_first_of(*subscribers, *of_origin);
-    if (both == subscribers->end()) return {};
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::vector<std::string> subscribers, sink_.ListSubscribers(options_.new_name));
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::vector<std::string> of_origin, sink_.ListSubscribers(topics_.front().stored->name()));
+    const auto both = std::ranges::find_first_of(subscribers, of_origin);
+    if (both == subscribers.end()) return {};
     return RestoreConflict("nothing was restored, because " + *both + " subscribes to " + options_.new_name +
                            " too, and would process its records again; give --as a name outside that subscription");
   }
@@ -179,9 +175,8 @@ class BackupRestorer {
                         origin.topic_id() == stored.topic_id() && origin.until_time_ms() == options_.until_time_ms;
       if (same && (unfinished || (resumes && restore.promoted()))) continue;
       // A restored topic that has changed since is not what the operator asks for.
-      const Result<bool> untouched = same && restore.promoted() ? IsAsRestored(restore) : Result<bool>(false);
-      if (!untouched.ok()) return untouched.error();
-      if (*untouched) continue;
+      FLOTILLA_ASSIGN_OR_RETURN_ERROR(const bool untouched, same&& restore.promoted() ? IsAsRestored(restore) : Result<bool>(false));
+      if (untouched) continue;
       conflicts += (conflicts.empty() ? "" : ", ") + restore.name;
       if (!unfinished) continue;
       conflicts += " (an unfinished restore with --backup " + origin.backup_id() +
@@ -193,19 +188,17 @@ class BackupRestorer {
   }
 
   Result<bool> IsAsRestored(const TopicRestore& restore) {
-    const Result<std::vector<PartitionOffsets>> offsets = sink_.ListOffsets(*restore.topic);
-    if (!offsets.ok()) return offsets.error();
-    return std::equal(offsets->begin(), offsets->end(), restore.stored->partitions().begin(), restore.stored->partitions().end(),
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::vector<PartitionOffsets> offsets, sink_.ListOffsets(*restore.topic));
+    return std::equal(offsets.begin(), offsets.end(), restore.stored->partitions().begin(), restore.stored->partitions().end(),
                       [](const PartitionOffsets& now, const backup::v1::Partition& stored) {
                         return now.log_start_offset <= stored.start_offset() && now.high_watermark == stored.end_offset();
                       });
   }
 
   Error CheckFiles() {
-    const Result<DataFileSizes> sizes = ListDataFiles(store_);
-    if (!sizes.ok()) return sizes.error();
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const DataFileSizes sizes, ListDataFiles(store_));
     for (const backup::v1::File& file : manifest_.files()) {
-      if (Error error = CheckDataFileListed(*sizes, file); !error.ok()) return error.Prefixed("nothing was restored");
+      if (Error error = CheckDataFileListed(sizes, file); !error.ok()) return error.Prefixed("nothing was restored");
     }
     return {};
   }
@@ -288,10 +281,9 @@ class BackupRestorer {
     }
     while (!runner.done()) {
       if (Error error = observer_.CheckInterrupt(); !error.ok()) return error;
-      const Result<std::optional<JobRunner::Stopped>> stopped = runner.Run();
-      if (!stopped.ok()) return stopped.error();
-      if (stopped->has_value()) {
-        const auto& [job, state] = **stopped;
+      FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::optional<JobRunner::Stopped> stopped, runner.Run());
+      if (stopped.has_value()) {
+        const auto& [job, state] = *stopped;
         const Error error = state.state == JobState::kFailed ? state.error : RestoreConflict(DescribeHole(state.hole));
         return error.Prefixed(job.to.topic.name + "/" + std::to_string(job.to.partition));
       }
@@ -345,9 +337,8 @@ class BackupRestorer {
   // Returns false if the key exists.
   Result<bool> RestoreKey(const v1::KeyValue& key) {
     if (!options_.dry_run) return sink_.PutKey(key.key(), key.value(), /*overwrite=*/false);
-    const Result<std::optional<std::string>> existing = sink_.GetKey(key.key());
-    if (!existing.ok()) return existing.error();
-    return !existing->has_value();
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::optional<std::string> existing, sink_.GetKey(key.key()));
+    return !existing.has_value();
   }
 
   Error RestoreKeys() {
@@ -410,9 +401,8 @@ class BackupRestorer {
   Error Promote(TopicRestore& restore) {
     Result<v1::Topic> topic = sink_.SetMode(*restore.topic, v1::TOPIC_MODE_READ_ONLY, std::nullopt);
     if (!topic.ok()) return topic.error();
-    const Result<std::vector<int64_t>> ends = sink_.Barrier(*topic);
-    if (!ends.ok()) return ends.error();
-    if (*ends != RestoredEndOffsets(*restore.stored)) {
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::vector<int64_t> ends, sink_.Barrier(*topic));
+    if (ends != RestoredEndOffsets(*restore.stored)) {
       return RestoreConflict("its partitions or end offsets differ from the backup's; delete the topic, and restore it again");
     }
     const std::map<std::string, std::string> suspended = RetentionLimitsAtRisk(*restore.stored, clock_.WallMillis());
@@ -427,7 +417,7 @@ class BackupRestorer {
     v1::CopyInfo info = topic->copy();
     info.clear_suspended_config();
     info.mutable_suspended_config()->insert(suspended.begin(), suspended.end());
-    info.mutable_promotion()->mutable_end_offsets()->Add(ends->begin(), ends->end());
+    info.mutable_promotion()->mutable_end_offsets()->Add(ends.begin(), ends.end());
     info.mutable_promotion()->set_time_ms(clock_.WallMillis());
     topic = sink_.SetMode(*topic, v1::TOPIC_MODE_WRITABLE, info);
     if (!topic.ok()) return topic.error();

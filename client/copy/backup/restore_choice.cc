@@ -39,17 +39,16 @@ bool WasTrimmed(const backup::v1::Topic& earlier, const backup::v1::Topic& later
 Result<std::string> ChooseBackup(ObjectStore& store, const RestoreOptions& options,
                                  const std::function<bool(const BackupSummary&)>& unfinished) {
   if (!options.backup_id.empty()) return options.backup_id;
-  const Result<BackupCatalog> catalog = ReadBackupCatalog(store);
-  if (!catalog.ok()) return catalog.error();
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const BackupCatalog catalog, ReadBackupCatalog(store));
   std::vector<const BackupSummary*> candidates;
-  for (const BackupSummary& summary : catalog->backups) {
+  for (const BackupSummary& summary : catalog.backups) {
     if (!FindUnmatchedPattern(options.topics, summary.topics).empty()) continue;
     if (unfinished(summary)) return summary.id;
     candidates.push_back(&summary);
   }
   // It may be the newest one. Falling back to an older backup is the operator's decision.
-  if (!catalog->damaged.empty()) return catalog->damaged.front().error.Prefixed("choose a backup with --backup");
-  if (catalog->backups.empty()) return BackupNotFound("this location has no backup");
+  if (!catalog.damaged.empty()) return catalog.damaged.front().error.Prefixed("choose a backup with --backup");
+  if (catalog.backups.empty()) return BackupNotFound("this location has no backup");
   if (candidates.empty())
     return BackupNotFound("no backup has a topic for each pattern of --topics; `flotilla backup list -o wide` shows the topics");
   const auto is_selected = [&options](const UnavailablePartition& one) {
@@ -70,17 +69,15 @@ Result<std::string> DescribeLackAtTime(ObjectStore& store, const Manifest& chose
     return "backup " + chosen.id() + " started " + std::to_string((time_ms - chosen.start_time_ms() + 999) / 1000) +
            " s before --until, and lacks the records of that time";
   }
-  const Result<BackupCatalog> catalog = ReadBackupCatalog(store);
-  if (!catalog.ok()) return catalog.error();
-  const auto& all = catalog->backups;
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const BackupCatalog catalog, ReadBackupCatalog(store));
+  const auto& all = catalog.backups;
   const auto before = std::find_if(all.rbegin(), all.rend(), [time_ms](const BackupSummary& one) { return one.start_time_ms < time_ms; });
   if (before == all.rend()) return std::string();
-  const Result<Manifest> earlier = ReadManifest(store, before->id);
-  if (!earlier.ok()) return earlier.error();
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const Manifest earlier, ReadManifest(store, before->id));
   std::map<std::string, const backup::v1::Topic*> later;
   for (const backup::v1::Topic& topic : chosen.topics()) later[topic.name()] = &topic;
   std::string lost;
-  for (const backup::v1::Topic& topic : earlier->topics()) {
+  for (const backup::v1::Topic& topic : earlier.topics()) {
     if (!MatchesAny(patterns, topic.name())) continue;
     const backup::v1::Topic* now = later[topic.name()];
     const bool same = now != nullptr && now->topic_id() == topic.topic_id();
@@ -89,7 +86,7 @@ Result<std::string> DescribeLackAtTime(ObjectStore& store, const Manifest& chose
     lost += (lost.empty() ? "" : ", ") + topic.name() + (same ? " (trimmed)" : " (deleted)");
   }
   if (lost.empty()) return lost;
-  return "backup " + chosen.id() + " lacks records that the earlier backup " + earlier->id() + " has, in these topics: " + lost;
+  return "backup " + chosen.id() + " lacks records that the earlier backup " + earlier.id() + " has, in these topics: " + lost;
 }
 
 }  // namespace flotilla::copy

@@ -21,13 +21,12 @@ Result<std::optional<std::vector<int64_t>>> LiveEndOffsets(Sink& sink, const std
   const auto topic = std::ranges::find(live, stored.name(), [](const v1::Topic& one) { return one.topic().name(); });
   if (topic == live.end() || topic->partition_count() < stored.partitions_size()) return ends;
   if (topic->topic().topic_id() != stored.topic_id() && topic->copy().origin().topic_id() != stored.topic_id()) return ends;
-  const Result<std::vector<PartitionOffsets>> offsets = sink.ListOffsets(*topic);
-  if (!offsets.ok()) return offsets.error();
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::vector<PartitionOffsets> offsets, sink.ListOffsets(*topic));
   ends.emplace();
   // A copy has records of its own after its promotion.
   const auto& promoted = topic->copy().promotion().end_offsets();
   const bool is_copy = topic->topic().topic_id() != stored.topic_id();
-  for (const PartitionOffsets& partition : *offsets) {
+  for (const PartitionOffsets& partition : offsets) {
     const auto index = static_cast<int>(ends->size());
     ends->push_back(is_copy && index < promoted.size() ? promoted[index] : partition.high_watermark);
   }
@@ -35,22 +34,19 @@ Result<std::optional<std::vector<int64_t>>> LiveEndOffsets(Sink& sink, const std
 }
 
 Result<ConsumerRestore> PlanOffsetRestore(ObjectStore& store, const Manifest& manifest, Sink& sink, const OffsetRestoreOptions& options) {
-  const Result<std::vector<v1::Topic>> live = sink.ListTopics(options.backup.topics);
-  if (!live.ok()) return live.error();
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::vector<v1::Topic> live, sink.ListTopics(options.backup.topics));
   ConsumerRestore consumers;
   CopiedQueueTopics topics;
   std::set<std::string> missing;
   for (const backup::v1::Topic& stored : manifest.topics()) {
     if (!MatchesAny(options.backup.topics, stored.name())) continue;
-    auto ends = LiveEndOffsets(sink, *live, stored);
-    if (!ends.ok()) return ends.error();
-    if (!ends->has_value()) missing.insert(stored.name());
-    topics[stored.name()].end_offsets = ends->value_or(std::vector<int64_t>(static_cast<size_t>(stored.partitions_size())));
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(auto ends, LiveEndOffsets(sink, live, stored));
+    if (!ends.has_value()) missing.insert(stored.name());
+    topics[stored.name()].end_offsets = ends.value_or(std::vector<int64_t>(static_cast<size_t>(stored.partitions_size())));
     AddStoredOffsets(stored, stored.name(), topics[stored.name()].end_offsets, &consumers.groups);
   }
-  auto queues = ReadStoredQueues(store, manifest, topics, options.backup.topics);
-  if (!queues.ok()) return queues.error();
-  consumers.queues = std::move(*queues);
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(auto queues, ReadStoredQueues(store, manifest, topics, options.backup.topics));
+  consumers.queues = std::move(queues);
   std::erase_if(consumers.groups, [&options](const auto& group) { return !MatchesAny(options.groups, group.first); });
   std::erase_if(consumers.queues, [&options](const SelectedQueue& queue) { return !MatchesAny(options.groups, queue.state.queue()); });
 
@@ -122,24 +118,22 @@ Error ApplyConsumers(Sink& sink, const ConsumerRestore& consumers, ConsumerTarge
 }
 
 Result<RestoreReport> RestoreOffsets(ObjectStore& store, Sink& sink, const OffsetRestoreOptions& options, const BackupObserver& observer) {
-  const Result<std::string> id = ChooseBackup(store, options.backup, [](const BackupSummary&) { return false; });
-  if (!id.ok()) return id.error();
-  const Result<Manifest> manifest = ReadManifest(store, *id);
-  if (!manifest.ok()) return manifest.error();
-  if (const std::string pattern = FindUnmatchedPattern(options.backup.topics, SummarizeBackup(*manifest).topics); !pattern.empty()) {
-    return BackupNotFound("no topic of backup " + *id + " matches '" + pattern + "'");
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::string id, ChooseBackup(store, options.backup, [](const BackupSummary&) { return false; }));
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const Manifest manifest, ReadManifest(store, id));
+  if (const std::string pattern = FindUnmatchedPattern(options.backup.topics, SummarizeBackup(manifest).topics); !pattern.empty()) {
+    return BackupNotFound("no topic of backup " + id + " matches '" + pattern + "'");
   }
-  const Result<ConsumerRestore> consumers = PlanOffsetRestore(store, *manifest, sink, options);
+  const Result<ConsumerRestore> consumers = PlanOffsetRestore(store, manifest, sink, options);
   if (!consumers.ok()) return consumers.error().Prefixed("nothing was restored");
-  RestoreReport report{.backup_id = *id};
-  report.unavailable = SummarizeBackup(*manifest).unavailable;
+  RestoreReport report{.backup_id = id};
+  report.unavailable = SummarizeBackup(manifest).unavailable;
   std::erase_if(report.unavailable, [](const UnavailablePartition& one) { return one.topic != kCoordinatorsTopic; });
   ReportConsumers(*consumers, &report);
   std::vector<std::string> names = report.groups;
   names.insert(names.end(), report.queues.begin(), report.queues.end());
   if (const std::string pattern = FirstPatternWithoutMatch(options.groups, names); !pattern.empty() || names.empty()) {
     return BackupNotFound(
-        "backup " + *id + " has no group or queue" + (pattern.empty() ? "" : " that matches '" + pattern + "'") + " in these topics; " +
+        "backup " + id + " has no group or queue" + (pattern.empty() ? "" : " that matches '" + pattern + "'") + " in these topics; " +
         (report.unavailable.empty() ? "an older backup (--backup) may have one" : DescribeUnavailable(report.unavailable.front())));
   }
   if (options.backup.dry_run) return report;

@@ -28,16 +28,15 @@ StoreLock::~StoreLock() {
 
 Error StoreLock::Acquire() {
   if (Error error = WriteLockFile(); !error.ok()) return error;
-  const Result<std::vector<ObjectInfo>> locks = store_.List(kLockFolder);
-  if (!locks.ok()) return locks.error();
-  const auto own = std::find_if(locks->begin(), locks->end(), [this](const ObjectInfo& lock) { return lock.name == name_; });
-  if (own == locks->end()) {
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::vector<ObjectInfo> locks, store_.List(kLockFolder));
+  const auto own = std::find_if(locks.begin(), locks.end(), [this](const ObjectInfo& lock) { return lock.name == name_; });
+  if (own == locks.end()) {
     return BackupError(client::ErrorCode::kUnavailable, "STORE_FAILED",
                        "the store does not list " + name_ + ", which was just written; backups need consistent listings");
   }
   store_time_ms_ = own->modified_time_ms;
   const std::string other = StoreLockCommand(kind_ == Kind::kCreate ? Kind::kPrune : Kind::kCreate);
-  for (const ObjectInfo& lock : *locks) {
+  for (const ObjectInfo& lock : locks) {
     if (store_time_ms_ - lock.modified_time_ms > kStoreLockStaleMs) {
       std::ignore = store_.Delete(lock.name);  // it is ignored anyway
     } else if (lock.name.starts_with(kLockFolder + other) && lock.name.ends_with(".lock")) {

@@ -48,23 +48,21 @@ Error VerifyBackupBlock(const std::string& name, const Bytes& content, BackupBlo
 }
 
 Error VerifyDataFile(ObjectStore& store, const std::string& name, const FileToVerify& entry) {
-  const Result<Bytes> content = ReadDataFile(store, entry.file);
-  if (!content.ok()) return content.error();
-  if (Error error = CheckDataFileListed({{name, content->size()}}, entry.file); !error.ok()) return error;
-  if (crc32c::Value(content->view()) != entry.file.crc32c()) return BackupDamaged(name, "is damaged: its checksum does not match");
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const Bytes content, ReadDataFile(store, entry.file));
+  if (Error error = CheckDataFileListed({{name, content.size()}}, entry.file); !error.ok()) return error;
+  if (crc32c::Value(content.view()) != entry.file.crc32c()) return BackupDamaged(name, "is damaged: its checksum does not match");
   for (const auto& [position, block] : entry.blocks) {
-    if (Error error = VerifyBackupBlock(name, *content, block.first, block.second); !error.ok()) return error;
+    if (Error error = VerifyBackupBlock(name, content, block.first, block.second); !error.ok()) return error;
   }
   return {};
 }
 
 Result<std::vector<std::string>> BackupsToVerify(ObjectStore& store, const std::string& id) {
   if (!id.empty()) return std::vector<std::string>{id};
-  const Result<BackupCatalog> catalog = ReadBackupCatalog(store);
-  if (!catalog.ok()) return catalog.error();
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const BackupCatalog catalog, ReadBackupCatalog(store));
   std::vector<std::string> ids;
-  for (const BackupSummary& summary : catalog->backups) ids.push_back(summary.id);
-  for (const DamagedManifest& damaged : catalog->damaged) ids.push_back(damaged.id);
+  for (const BackupSummary& summary : catalog.backups) ids.push_back(summary.id);
+  for (const DamagedManifest& damaged : catalog.damaged) ids.push_back(damaged.id);
   if (ids.empty()) return BackupNotFound("this location has no backup");
   return ids;
 }
@@ -72,11 +70,10 @@ Result<std::vector<std::string>> BackupsToVerify(ObjectStore& store, const std::
 }  // namespace
 
 Result<BackupVerification> VerifyBackups(ObjectStore& store, const std::string& id, const BackupObserver& observer) {
-  const Result<std::vector<std::string>> ids = BackupsToVerify(store, id);
-  if (!ids.ok()) return ids.error();
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::vector<std::string> ids, BackupsToVerify(store, id));
   BackupVerification result;
   FilesToVerify files;
-  for (const std::string& each : *ids) {
+  for (const std::string& each : ids) {
     const Result<Manifest> manifest = ReadManifest(store, each);
     if (manifest.ok()) {
       result.backups.push_back(SummarizeBackup(*manifest));

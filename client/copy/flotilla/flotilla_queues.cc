@@ -67,23 +67,21 @@ Error CheckQueueTopicsAreCopies(client::Client& client, const v1::QueueState& st
 }  // namespace
 
 Error CheckClusterHasQueues(client::Client& client) {
-  const Result<v1::GetServerInfoResponse> info = ReadServerInfo(client);
-  if (!info.ok()) return info.error();
-  if (info->feature_level() >= kQueuesFeatureLevel) return {};
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const v1::GetServerInfoResponse info, ReadServerInfo(client));
+  if (info.feature_level() >= kQueuesFeatureLevel) return {};
   return Error(client::ErrorCode::kUnimplemented, "UNSUPPORTED", client::Retry::kNever,
-               "queues need feature level " + std::to_string(kQueuesFeatureLevel) + ", and cluster " + info->cluster_name() + " is at " +
-                   std::to_string(info->feature_level()) + "; when all nodes run the new version, raise it with: flotilla cluster upgrade");
+               "queues need feature level " + std::to_string(kQueuesFeatureLevel) + ", and cluster " + info.cluster_name() + " is at " +
+                   std::to_string(info.feature_level()) + "; when all nodes run the new version, raise it with: flotilla cluster upgrade");
 }
 
 Result<QueueStates> ExportMatchingQueues(client::Client& client, const std::vector<std::string>& patterns,
                                          const std::vector<TopicKey>& topics) {
   QueueStates states;
-  const Result<v1::ListQueuesResponse> listed = ListAllQueues(client);
-  if (!listed.ok()) return listed.error();
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const v1::ListQueuesResponse listed, ListAllQueues(client));
   std::set<std::string> names;
   for (const TopicKey& topic : topics) names.insert(topic.name);
   const auto is_copied = [&names](const std::string& topic) { return names.contains(topic); };
-  for (const v1::QueueSummary& queue : listed->queues()) {
+  for (const v1::QueueSummary& queue : listed.queues()) {
     const bool may_read_copied =
         queue.topics().empty() || queue.topics_size() >= kQueueSummaryTopicsMax || std::ranges::any_of(queue.topics(), is_copied);
     if (!may_read_copied || !MatchesAny(patterns, queue.queue())) continue;
@@ -97,10 +95,9 @@ Result<QueueStates> ExportMatchingQueues(client::Client& client, const std::vect
 }
 
 Result<std::vector<std::string>> ListQueuesSubscribedTo(client::Client& client, const std::string& topic) {
-  const Result<v1::ListQueuesResponse> listed = ListAllQueues(client);
-  if (!listed.ok()) return listed.error();
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const v1::ListQueuesResponse listed, ListAllQueues(client));
   std::vector<std::string> names;
-  for (const v1::QueueSummary& queue : listed->queues()) {
+  for (const v1::QueueSummary& queue : listed.queues()) {
     const auto state = ExportOneQueue(client, queue.queue());
     if (!state.ok()) return state.error().Prefixed("the state of queue " + queue.queue());
     const auto matches = [&topic](const std::string& entry) { return SubscriptionMatches(entry, topic); };

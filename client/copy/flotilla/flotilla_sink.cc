@@ -40,12 +40,11 @@ class FlotillaSink final : public Sink {
   explicit FlotillaSink(client::Client& client) : client_(client) {}
 
   Result<std::string> ClusterId() override {
-    const Result<v1::GetServerInfoResponse> info = ReadServerInfo(client_);
-    if (!info.ok()) return info.error();
-    if (info->feature_level() >= kSinkFeatureLevelMin) return info->cluster_id();
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const v1::GetServerInfoResponse info, ReadServerInfo(client_));
+    if (info.feature_level() >= kSinkFeatureLevelMin) return info.cluster_id();
     return Error(client::ErrorCode::kUnimplemented, "UNSUPPORTED", client::Retry::kNever,
-                 "copies need feature level " + std::to_string(kSinkFeatureLevelMin) + ", and cluster " + info->cluster_name() + " is at " +
-                     std::to_string(info->feature_level()) +
+                 "copies need feature level " + std::to_string(kSinkFeatureLevelMin) + ", and cluster " + info.cluster_name() + " is at " +
+                     std::to_string(info.feature_level()) +
                      "; when all nodes run the new version, raise it with: flotilla cluster upgrade");
   }
 
@@ -149,12 +148,11 @@ class FlotillaSink final : public Sink {
     Result<std::vector<std::string>> subscribers = ListQueuesSubscribedTo(client_, topic);
     if (!subscribers.ok()) return subscribers;
     for (std::string& queue : *subscribers) queue.insert(0, "queue ");
-    const Result<std::vector<std::string>> groups = ListGroupsWithMembers(client_);
-    if (!groups.ok()) return groups.error();
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::vector<std::string> groups, ListGroupsWithMembers(client_));
     const auto subscribes = [&topic](const v1::GroupMember& member) {
       return std::ranges::any_of(member.topics(), [&topic](const std::string& entry) { return SubscriptionMatches(entry, topic); });
     };
-    for (const std::string& group : *groups) {
+    for (const std::string& group : groups) {
       v1::GetGroupRequest request;
       request.set_group(group);
       v1::GetGroupResponse response;
@@ -192,9 +190,8 @@ class FlotillaSink final : public Sink {
   }
 
   Error RaiseRevisionMin(int64_t revision) override {
-    const Result<v1::GetServerInfoResponse> info = ReadServerInfo(client_);
-    if (!info.ok()) return info.error();
-    if (info->feature_level() < kRevisionMinFeatureLevel) {
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const v1::GetServerInfoResponse info, ReadServerInfo(client_));
+    if (info.feature_level() < kRevisionMinFeatureLevel) {
       return Error(client::ErrorCode::kUnimplemented, "UNSUPPORTED", client::Retry::kNever,
                    "the setting revision_min needs feature level " + std::to_string(kRevisionMinFeatureLevel));
     }
@@ -340,10 +337,9 @@ class FlotillaSink final : public Sink {
   }
 
   Error TryStartOffsets(const v1::Topic& topic) {
-    const Result<std::vector<PartitionOffsets>> offsets = ListOffsets(topic);
-    if (!offsets.ok()) return offsets.error();
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::vector<PartitionOffsets> offsets, ListOffsets(topic));
     for (int32_t partition = 0; partition < std::min(topic.partition_count(), topic.copy().start_offsets_size()); ++partition) {
-      const PartitionOffsets& present = (*offsets)[static_cast<size_t>(partition)];
+      const PartitionOffsets& present = offsets[static_cast<size_t>(partition)];
       const int64_t start = topic.copy().start_offsets(partition);
       if (present.high_watermark > start || present.log_start_offset >= start) continue;
       if (Error error = AppendGap(topic, partition, present.high_watermark, start); !error.ok()) return error;
@@ -381,10 +377,9 @@ class FlotillaSink final : public Sink {
 
   // The log may end with a gap of any width. So this searches backwards in growing steps until it finds a batch, and then bisects.
   Error FindLastRecord(const v1::Topic& topic, int32_t partition, std::optional<RecordMark>* last) {
-    const Result<v1::FetchedPartition> at_end = FetchOnce(topic, partition, std::nullopt);
-    if (!at_end.ok()) return at_end.error();
-    int64_t low = at_end->log_start_offset();  // a later batch than the one found has an offset in [low, high)
-    int64_t high = at_end->high_watermark();
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const v1::FetchedPartition at_end, FetchOnce(topic, partition, std::nullopt));
+    int64_t low = at_end.log_start_offset();  // a later batch than the one found has an offset in [low, high)
+    int64_t high = at_end.high_watermark();
     last->reset();
     for (int64_t step = 1; low < high; step = std::min(step, high / 4 + 1) * 2) {
       const int64_t from = last->has_value() ? low + (high - low) / 2 : std::max(low, high - step);

@@ -25,17 +25,15 @@ class FlotillaSource final : public Source {
   v1::CopyOriginKind kind() const override { return v1::COPY_ORIGIN_KIND_FLOTILLA; }
 
   Result<std::string> ClusterId() override {
-    const Result<v1::GetServerInfoResponse> info = ReadServerInfo(client_);
-    if (!info.ok()) return info.error();
-    return info->cluster_id();
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const v1::GetServerInfoResponse info, ReadServerInfo(client_));
+    return info.cluster_id();
   }
 
   Result<std::vector<SourceTopic>> ListTopics(const std::vector<std::string>& patterns) override {
-    const Result<std::vector<v1::Topic>> listed = ListMatchingTopics(client_, patterns);
-    if (!listed.ok()) return listed.error();
-    if (!listed->empty()) ExpireSettings();
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::vector<v1::Topic> listed, ListMatchingTopics(client_, patterns));
+    if (!listed.empty()) ExpireSettings();
     std::vector<SourceTopic> topics;
-    for (const v1::Topic& topic : *listed) {
+    for (const v1::Topic& topic : listed) {
       Result<Settings> settings = EffectiveSettings(topic);
       if (settings.error().reason() == client::reasons::kTopicNotFound) continue;  // deleted meanwhile
       if (!settings.ok()) return settings.error().Prefixed("the settings of topic " + topic.topic().name());

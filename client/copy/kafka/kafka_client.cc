@@ -149,8 +149,7 @@ Error KafkaError(rd_kafka_resp_err_t code, const std::string& message) {
 }
 
 Result<std::unique_ptr<KafkaClient>> KafkaClient::Create(const KafkaOptions& options, KafkaIsolation isolation) {
-  Result<KafkaConf> conf = NewKafkaConf(options, isolation);
-  if (!conf.ok()) return conf.error();
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(KafkaConf conf, NewKafkaConf(options, isolation));
   std::unique_ptr<KafkaClient> created(new KafkaClient());
   created->timeout_ms_ = static_cast<int>(std::clamp<int64_t>(options.timeout / std::chrono::milliseconds(1), 1, 3'600'000));
   created->has_scram_defect_ =
@@ -158,13 +157,13 @@ Result<std::unique_ptr<KafkaClient>> KafkaClient::Create(const KafkaOptions& opt
       std::ranges::any_of(
           options.properties,
           [](const auto& property) { return property.first.starts_with("sasl.mechanism") && property.second.starts_with("SCRAM"); });
-  rd_kafka_conf_set_log_cb(conf->get(), nullptr);
-  rd_kafka_conf_set_error_cb(conf->get(), &KafkaClient::OnError);
-  rd_kafka_conf_set_opaque(conf->get(), created.get());
+  rd_kafka_conf_set_log_cb(conf.get(), nullptr);
+  rd_kafka_conf_set_error_cb(conf.get(), &KafkaClient::OnError);
+  rd_kafka_conf_set_opaque(conf.get(), created.get());
   KafkaErrorText why{};
-  created->handle_.reset(rd_kafka_new(RD_KAFKA_CONSUMER, conf->get(), why.data(), why.size()));
+  created->handle_.reset(rd_kafka_new(RD_KAFKA_CONSUMER, conf.get(), why.data(), why.size()));
   if (created->handle_ == nullptr) return InvalidKafkaOption(std::string("the Kafka properties cannot be used: ") + why.data());
-  [[maybe_unused]] const rd_kafka_conf_t* const owned_by_handle = conf->release();
+  [[maybe_unused]] const rd_kafka_conf_t* const owned_by_handle = conf.release();
   return Result<std::unique_ptr<KafkaClient>>(std::move(created));
 }
 

@@ -126,9 +126,8 @@ class KafkaReader final : public Reader {
 
   Error Connect() {
     if (kafka_ != nullptr) return {};
-    Result<std::unique_ptr<KafkaClient>> created = KafkaClient::Create(options_, KafkaIsolation::kReadCommitted);
-    if (!created.ok()) return created.error();
-    kafka_ = *std::move(created);
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(std::unique_ptr<KafkaClient> created, KafkaClient::Create(options_, KafkaIsolation::kReadCommitted));
+    kafka_ = std::move(created);
     queue_.reset(rd_kafka_queue_new(kafka_->handle()));
     return {};
   }

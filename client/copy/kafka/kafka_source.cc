@@ -94,10 +94,9 @@ class KafkaSource final : public Source {
   }
 
   Result<std::vector<SourceTopic>> ListTopics(const std::vector<std::string>& patterns) override {
-    const Result<KafkaMetadata> metadata = ReadMetadata(/*all_topics=*/true);
-    if (!metadata.ok()) return metadata.error();
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const KafkaMetadata metadata, ReadMetadata(/*all_topics=*/true));
     std::vector<SourceTopic> topics;
-    for (const rd_kafka_metadata_topic_t& topic : std::span((*metadata)->topics, static_cast<size_t>((*metadata)->topic_cnt))) {
+    for (const rd_kafka_metadata_topic_t& topic : std::span(metadata->topics, static_cast<size_t>(metadata->topic_cnt))) {
       const std::string name = topic.topic;
       if (IsInternalKafkaTopic(name) || !MatchesAny(patterns, name) || topic.err == RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART) continue;
       if (topic.partition_cnt == 0)
@@ -152,19 +151,17 @@ class KafkaSource final : public Source {
   Result<GroupOffsets> ListGroupOffsets(const std::vector<std::string>& group_patterns, const std::vector<TopicKey>& topics) override {
     GroupOffsets groups;
     if (topics.empty()) return groups;
-    const Result<std::set<std::string>> names = ListGroups();
-    if (!names.ok()) return names.error();
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::set<std::string> names, ListGroups());
     std::set<std::string> topic_names;
     for (const TopicKey& topic : topics) topic_names.insert(topic.name);
     // librdkafka 2.0 loses the flag require_stable in a request for all partitions.
-    const Result<KafkaPartitions> wanted =
-        options_.require_stable_offsets ? ListPartitions(topic_names) : Result<KafkaPartitions>(KafkaPartitions());
-    if (!wanted.ok()) return wanted.error();
-    for (const std::string& name : *names) {
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const KafkaPartitions wanted, options_.require_stable_offsets
+                                                                      ? ListPartitions(topic_names)
+                                                                      : Result<KafkaPartitions>(KafkaPartitions()));
+    for (const std::string& name : names) {
       if (!MatchesAny(group_patterns, name)) continue;
-      Result<std::vector<CommittedOffset>> offsets = OffsetsOfGroup(name, topic_names, wanted->get());
-      if (!offsets.ok()) return offsets.error();
-      if (!offsets->empty()) groups[name] = *std::move(offsets);
+      FLOTILLA_ASSIGN_OR_RETURN_ERROR(std::vector<CommittedOffset> offsets, OffsetsOfGroup(name, topic_names, wanted.get()));
+      if (!offsets.empty()) groups[name] = std::move(offsets);
     }
     return groups;
   }
@@ -183,9 +180,8 @@ class KafkaSource final : public Source {
     for (auto [kafka, isolation] :
          {std::pair(&kafka_, KafkaIsolation::kReadUncommitted), std::pair(&read_committed_, KafkaIsolation::kReadCommitted)}) {
       if (*kafka == nullptr) {
-        Result<std::unique_ptr<KafkaClient>> created = KafkaClient::Create(options_, isolation);
-        if (!created.ok()) return created.error();
-        *kafka = *std::move(created);
+        FLOTILLA_ASSIGN_OR_RETURN_ERROR(std::unique_ptr<KafkaClient> created, KafkaClient::Create(options_, isolation));
+        *kafka = std::move(created);
       }
       rd_kafka_poll((*kafka)->handle(), 0);
     }
@@ -210,12 +206,11 @@ class KafkaSource final : public Source {
     KafkaAdminRequest request(*kafka_);
     rd_kafka_DescribeConfigs(kafka_->handle(), resources.data(), resources.size(), request.options(), request.queue());
     rd_kafka_ConfigResource_destroy_array(resources.data(), resources.size());
-    const Result<KafkaEvent> event = request.Await("describing the configs of topics");
-    if (!event.ok()) return event.error();
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const KafkaEvent event, request.Await("describing the configs of topics"));
 
     size_t count = 0;
     const rd_kafka_ConfigResource_t** results =
-        rd_kafka_DescribeConfigs_result_resources(rd_kafka_event_DescribeConfigs_result(event->get()), &count);
+        rd_kafka_DescribeConfigs_result_resources(rd_kafka_event_DescribeConfigs_result(event.get()), &count);
     if (count != topics.size()) return kafka_->Explain(RD_KAFKA_RESP_ERR__PARTIAL, "describing the configs of topics");
     for (size_t i = 0; i < count; ++i) {  // in the order of the request
       const rd_kafka_resp_err_t code = rd_kafka_ConfigResource_error(results[i]);
@@ -230,9 +225,8 @@ class KafkaSource final : public Source {
     if (Error error = Connect(); !error.ok()) return error;
     KafkaAdminRequest request(*kafka_);
     rd_kafka_ListConsumerGroups(kafka_->handle(), request.options(), request.queue());
-    const Result<KafkaEvent> event = request.Await("listing consumer groups");
-    if (!event.ok()) return event.error();
-    const rd_kafka_ListConsumerGroups_result_t* result = rd_kafka_event_ListConsumerGroups_result(event->get());
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const KafkaEvent event, request.Await("listing consumer groups"));
+    const rd_kafka_ListConsumerGroups_result_t* result = rd_kafka_event_ListConsumerGroups_result(event.get());
     size_t count = 0;
     // Each broker lists only the groups that it coordinates.
     const rd_kafka_error_t** errors = rd_kafka_ListConsumerGroups_result_errors(result, &count);
@@ -251,10 +245,9 @@ class KafkaSource final : public Source {
   }
 
   Result<KafkaPartitions> ListPartitions(const std::set<std::string>& topics) {
-    const Result<KafkaMetadata> metadata = ReadMetadata(/*all_topics=*/true);
-    if (!metadata.ok()) return metadata.error();
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const KafkaMetadata metadata, ReadMetadata(/*all_topics=*/true));
     KafkaPartitions partitions(rd_kafka_topic_partition_list_new(0));
-    for (const rd_kafka_metadata_topic_t& topic : std::span((*metadata)->topics, static_cast<size_t>((*metadata)->topic_cnt))) {
+    for (const rd_kafka_metadata_topic_t& topic : std::span(metadata->topics, static_cast<size_t>(metadata->topic_cnt))) {
       if (!topics.contains(topic.topic)) continue;
       if (topic.partition_cnt == 0) return kafka_->Explain(RD_KAFKA_RESP_ERR_LEADER_NOT_AVAILABLE, std::string("topic ") + topic.topic);
       rd_kafka_topic_partition_list_add_range(partitions.get(), topic.topic, 0, topic.partition_cnt - 1);
@@ -271,12 +264,11 @@ class KafkaSource final : public Source {
     rd_kafka_ListConsumerGroupOffsets_t* query = rd_kafka_ListConsumerGroupOffsets_new(group.c_str(), wanted);
     rd_kafka_ListConsumerGroupOffsets(kafka_->handle(), &query, 1, request.options(), request.queue());
     rd_kafka_ListConsumerGroupOffsets_destroy(query);
-    const Result<KafkaEvent> event = request.Await(what);
-    if (!event.ok()) return event.error();
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const KafkaEvent event, request.Await(what));
 
     size_t count = 0;
     const rd_kafka_group_result_t** results =
-        rd_kafka_ListConsumerGroupOffsets_result_groups(rd_kafka_event_ListConsumerGroupOffsets_result(event->get()), &count);
+        rd_kafka_ListConsumerGroupOffsets_result_groups(rd_kafka_event_ListConsumerGroupOffsets_result(event.get()), &count);
     if (count != 1) return kafka_->Explain(RD_KAFKA_RESP_ERR__PARTIAL, what);
     if (const rd_kafka_error_t* error = rd_kafka_group_result_error(results[0])) return kafka_->Explain(rd_kafka_error_code(error), what);
     std::vector<CommittedOffset> offsets;

@@ -35,13 +35,12 @@ class SiteComparer {
   SiteComparer(const Link& link, const CompareOptions& options) : link_(link), options_(options) {}
 
   Result<mirror::v1::TopicComparisons> Run() {
-    const auto listed = ListTopicPairs(link_, options_.topics);
-    if (!listed.ok()) return listed.error();
-    if (!listed->hidden.empty()) return listed->hidden.begin()->second;
-    for (const TopicPair& pair : listed->pairs) {
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto listed, ListTopicPairs(link_, options_.topics));
+    if (!listed.hidden.empty()) return listed.hidden.begin()->second;
+    for (const TopicPair& pair : listed.pairs) {
       if (Error error = PlanTopic(pair); !error.ok()) return error.Prefixed("topic " + pair.source.key.name);
     }
-    for (const v1::Topic& topic : listed->without_source) topics_[topic.topic().name()].add_differences("the source topic was deleted");
+    for (const v1::Topic& topic : listed.without_source) topics_[topic.topic().name()].add_differences("the source topic was deleted");
     if (Error error = CompareOffsets(); !error.ok()) return error;
     const std::unique_ptr<Reader> source = link_.source.NewReader();
     const std::unique_ptr<Reader> copy = link_.sink_site.source().NewReader();
@@ -77,9 +76,8 @@ class SiteComparer {
       if (!hole.accepted()) topic.add_differences(DescribeHole(hole));
     }
     if (action == TopicAction::kPromoted) {
-      const Result<std::string> writes = DescribeWritesAtSource(link_, pair);
-      if (!writes.ok()) return writes.error();
-      if (!writes->empty()) topic.add_differences(*writes);
+      FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::string writes, DescribeWritesAtSource(link_, pair));
+      if (!writes.empty()) topic.add_differences(writes);
     } else {
       source_keys_.push_back(pair.source.key);
       copy_keys_.push_back(KeyOf(*pair.sink));

@@ -57,13 +57,11 @@ Result<std::string> CheckTransactions(Site& site, const std::vector<v1::Topic>& 
                                       const MirrorHost& host) {
   std::string names;
   for (const v1::Topic& topic : topics) {
-    const auto offsets = site.sink().ListOffsets(topic);
-    if (!offsets.ok()) return offsets.error();
-    if (OffsetsAreStable(*offsets)) continue;
-    const auto open = site.OpenTransactions(KeyOf(topic));
-    if (!open.ok()) return open.error();
-    if (open->empty()) names += (names.empty() ? "a transaction in topic " : ", a transaction in topic ") + topic.topic().name();
-    for (const v1::OpenTransaction& transaction : *open) {
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto offsets, site.sink().ListOffsets(topic));
+    if (OffsetsAreStable(offsets)) continue;
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto open, site.OpenTransactions(KeyOf(topic)));
+    if (open.empty()) names += (names.empty() ? "a transaction in topic " : ", a transaction in topic ") + topic.topic().name();
+    for (const v1::OpenTransaction& transaction : open) {
       const std::string text = OpenTransactionText(transaction) + " in topic " + topic.topic().name();
       names += (names.empty() ? "" : ", ") + text;
       if (aborted == nullptr || !aborted->insert(transaction.transaction_id()).second) continue;
@@ -152,12 +150,10 @@ Error FreezeCopies(Site& site, std::vector<Promotion>& promotions) {
   for (Promotion& promotion : promotions) {
     v1::Topic& topic = promotion.topic;
     if (topic.copy().has_promotion()) continue;
-    const auto frozen = site.SetMode(topic, v1::TOPIC_MODE_READ_ONLY);
-    if (!frozen.ok()) return frozen.error();
-    topic = *frozen;
-    const auto barrier = site.sink().Barrier(topic);
-    if (!barrier.ok()) return barrier.error();
-    promotion.ends = *barrier;
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto frozen, site.SetMode(topic, v1::TOPIC_MODE_READ_ONLY));
+    topic = frozen;
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto barrier, site.sink().Barrier(topic));
+    promotion.ends = barrier;
     if (promotion.complete && !SameOffsets(promotion.ends, promotion.source_ends)) {
       return MirrorRefusal("SOURCE_CHANGED", "the end offsets of topic " + topic.topic().name() +
                                                  " differ from the source's; stop its producers, and run the command again");
@@ -187,9 +183,8 @@ Error CheckGroupsAreEmpty(Site& site, const GroupOffsets& groups) {
 // A running mirror may have committed older offsets after DrainSource's. It cannot any more, because the copies are read-only.
 Error CommitFinalGroupOffsets(const Link& link, const std::vector<TopicPair>& pairs, const std::vector<std::string>& group_patterns) {
   if (pairs.empty()) return {};
-  const auto groups = SourceGroupOffsets(link, pairs, group_patterns);
-  if (!groups.ok()) return groups.error();
-  for (const auto& [group, offsets] : *groups) {
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto groups, SourceGroupOffsets(link, pairs, group_patterns));
+  for (const auto& [group, offsets] : groups) {
     const Error error = link.sink_site.sink().CommitFinalOffsets(group, offsets);
     if (error.reason() == "CONSUMER_GROUP_ACTIVE") return ActiveGroupsRefusal({group});
     if (!error.ok()) return error.Prefixed("committing the offsets of group " + group);
@@ -232,9 +227,8 @@ Result<std::string> CheckBeforeFreezing(const Link& link, const std::vector<Topi
   auto groups = SourceGroupOffsets(link, pairs, options.groups);
   if (groups.error().reason() == "UNSTABLE_OFFSET_COMMIT") groups = GroupOffsets();  // Kafka is not frozen, and DrainSource waits for them
   if (!groups.ok()) return groups.error();
-  const auto queues = SourceQueues(link, pairs, options.groups);
-  if (!queues.ok()) return queues.error();
-  if (Error error = link.sink_site.CheckGrants(GrantsAtSink(pairs, *groups, *queues)); !error.ok()) return error.Prefixed("destination");
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto queues, SourceQueues(link, pairs, options.groups));
+  if (Error error = link.sink_site.CheckGrants(GrantsAtSink(pairs, *groups, queues)); !error.ok()) return error.Prefixed("destination");
   if (link.source_site != nullptr) {
     if (Error error = link.source_site->CheckGrants(GrantsAtSource(pairs)); !error.ok()) return error.Prefixed("source");
   }
@@ -245,9 +239,9 @@ Result<std::string> CheckBeforeFreezing(const Link& link, const std::vector<Topi
     if (Error error = CheckNoConsumerIsHidden(link, *pair.sink, report->value_or(TopicStatus()), options.groups); !error.ok()) return error;
   }
   if (Error error = CheckGroupsAreEmpty(link.sink_site, *groups); !error.ok()) return error;
-  if (Error error = CheckQueuesAreIdle(link.sink_site, *queues); !error.ok()) return error;
+  if (Error error = CheckQueuesAreIdle(link.sink_site, queues); !error.ok()) return error;
   std::string warnings;
-  for (const SelectedQueue& queue : *queues) {
+  for (const SelectedQueue& queue : queues) {
     for (const std::string& warning : queue.warnings) warnings += "\n" + warning;
   }
   return warnings;
@@ -255,9 +249,8 @@ Result<std::string> CheckBeforeFreezing(const Link& link, const std::vector<Topi
 
 // As CommitFinalGroupOffsets. This state also has the dead jobs whose letters the source could not write any more.
 Error ImportFinalQueues(const Link& link, const std::vector<TopicPair>& pairs, const std::vector<std::string>& patterns) {
-  const auto queues = SourceQueues(link, pairs, patterns);
-  if (!queues.ok()) return queues.error();
-  for (const SelectedQueue& queue : *queues) {
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto queues, SourceQueues(link, pairs, patterns));
+  for (const SelectedQueue& queue : queues) {
     const Error error = link.sink_site.sink().ImportFinalQueue(queue.state);
     if (error.reason() == "QUEUE_ACTIVE") return ActiveQueuesRefusal({queue.state.queue()});
     if (!error.ok()) return error.Prefixed("importing queue " + queue.state.queue());
@@ -296,8 +289,7 @@ Result<std::vector<CopyStatus>> MakeWritable(Site& site, const std::vector<Promo
 
 // Copies the last records and committed offsets. Returns the copies as they are afterwards.
 Result<std::vector<Promotion>> DrainSource(const Link& link, const std::vector<TopicPair>& pairs, const PromoteOptions& options) {
-  const auto ends = FinalSourceEnds(link, pairs, options.transactions);
-  if (!ends.ok()) return ends.error();
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto ends, FinalSourceEnds(link, pairs, options.transactions));
   std::vector<std::string> names;
   for (const TopicPair& pair : pairs) {
     names.push_back(pair.source.key.name);
@@ -307,22 +299,21 @@ Result<std::vector<Promotion>> DrainSource(const Link& link, const std::vector<T
   Mirror last_rounds(link, {.topics = names, .groups = options.groups});
   if (Error error = last_rounds.CatchUp(options.transactions.timeout, options.observe); !error.ok()) return error;
 
-  const auto listed = ListTopicPairs(link, names);
-  if (!listed.ok()) return listed.error();
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto listed, ListTopicPairs(link, names));
   std::vector<Promotion> promotions;
   for (size_t i = 0; i < names.size(); ++i) {
-    const auto pair = std::find_if(listed->pairs.begin(), listed->pairs.end(),
-                                   [&](const TopicPair& one) { return one.source.key == pairs[i].source.key; });
-    if (pair == listed->pairs.end()) return MirrorRefusal("SOURCE_CHANGED", "the source's topic " + names[i] + " was deleted");
+    const auto pair =
+        std::find_if(listed.pairs.begin(), listed.pairs.end(), [&](const TopicPair& one) { return one.source.key == pairs[i].source.key; });
+    if (pair == listed.pairs.end()) return MirrorRefusal("SOURCE_CHANGED", "the source's topic " + names[i] + " was deleted");
     if (Error error = CheckPromotable(link, *pair, DecideTopic(*pair)); !error.ok()) return error;
     const auto offsets = link.source.ListOffsets(pair->source);
     if (!offsets.ok()) return offsets.error().Prefixed("source");
-    if (!SameOffsets(HighWatermarks(*offsets), (*ends)[i])) {
+    if (!SameOffsets(HighWatermarks(*offsets), ends[i])) {
       return MirrorRefusal("SOURCE_CHANGED",
                            "the source's topic " + names[i] + " still gets records; stop its producers, and run the command again");
     }
     promotions.push_back(
-        {.topic = *pair->sink, .source_ends = (*ends)[i], .complete = true, .inherited_config = pair->source.inherited_config});
+        {.topic = *pair->sink, .source_ends = ends[i], .complete = true, .inherited_config = pair->source.inherited_config});
   }
   return promotions;
 }
@@ -352,35 +343,32 @@ Result<std::vector<ByPartition>> FreezeTopics(Site& site, std::vector<v1::Topic>
                                               const MirrorHost& host) {
   if (const auto id = site.sink().ClusterId(); !id.ok()) return id.error();
   for (v1::Topic& topic : topics) {
-    const auto frozen = site.SetMode(topic, v1::TOPIC_MODE_READ_ONLY);
-    if (!frozen.ok()) return frozen.error();
-    topic = *frozen;
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto frozen, site.SetMode(topic, v1::TOPIC_MODE_READ_ONLY));
+    topic = frozen;
     host.log("topic " + topic.topic().name() + " is read-only at the old site; to undo that, run `flotilla topic set-mode " +
              topic.topic().name() + " writable` there");
   }
   std::vector<ByPartition> ends;
   for (const v1::Topic& topic : topics) {
-    auto barrier = site.sink().Barrier(topic);
-    if (!barrier.ok()) return barrier.error();
-    ends.push_back(std::move(*barrier));
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(auto barrier, site.sink().Barrier(topic));
+    ends.push_back(std::move(barrier));
   }
   if (Error error = EndTransactions(site, topics, options, host); !error.ok()) return error;
   return ends;
 }
 
 Result<std::vector<CopyStatus>> PromoteWithSource(const Link& link, const PromoteOptions& options) {
-  const auto listed = ListTopicPairs(link, options.topics);
-  if (!listed.ok()) return listed.error();
-  if (!listed->hidden.empty()) return listed->hidden.begin()->second;
-  if (!listed->without_source.empty()) {
-    return MirrorRefusal("SOURCE_CHANGED", "the source's topic " + listed->without_source.front().topic().name() +
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto listed, ListTopicPairs(link, options.topics));
+  if (!listed.hidden.empty()) return listed.hidden.begin()->second;
+  if (!listed.without_source.empty()) {
+    return MirrorRefusal("SOURCE_CHANGED", "the source's topic " + listed.without_source.front().topic().name() +
                                                " was deleted; promote its copy without --from, or delete the copy");
   }
   std::vector<TopicPair> pairs;
   std::vector<Promotion> promotions;
   std::vector<std::string> copies;
   std::string names;
-  for (const TopicPair& pair : listed->pairs) {
+  for (const TopicPair& pair : listed.pairs) {
     copies.push_back(pair.source.key.name);
     const TopicAction action = DecideTopic(pair);
     if (action == TopicAction::kPromoted) {
@@ -392,7 +380,7 @@ Result<std::vector<CopyStatus>> PromoteWithSource(const Link& link, const Promot
     pairs.push_back(pair);
     names += (names.empty() ? "" : ", ") + pair.source.key.name;
   }
-  if (listed->pairs.empty()) return NothingToPromote();
+  if (listed.pairs.empty()) return NothingToPromote();
   WarnOfPatternWithoutCopy(options.topics, copies, link.host);
   if (!pairs.empty()) {
     const auto warnings = CheckBeforeFreezing(link, pairs, options);
@@ -401,9 +389,8 @@ Result<std::vector<CopyStatus>> PromoteWithSource(const Link& link, const Promot
     if (Error refused = options.confirm("makes " + names + " " + at_source + "writable at the destination" + *warnings); !refused.ok())
       return refused;
     if (options.dry_run) return std::vector<CopyStatus>();
-    const auto drained = DrainSource(link, pairs, options);
-    if (!drained.ok()) return drained.error();
-    promotions.insert(promotions.end(), drained->begin(), drained->end());
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto drained, DrainSource(link, pairs, options));
+    promotions.insert(promotions.end(), drained.begin(), drained.end());
   }
   if (options.dry_run) return std::vector<CopyStatus>();
   if (Error error = FreezeCopies(link.sink_site, promotions); !error.ok()) return error;
@@ -414,12 +401,11 @@ Result<std::vector<CopyStatus>> PromoteWithSource(const Link& link, const Promot
 
 Result<std::vector<CopyStatus>> PromoteWithoutSource(Site& site, const PromoteOptions& options, const MirrorHost& host) {
   if (const auto id = site.sink().ClusterId(); !id.ok()) return id.error().Prefixed("destination");
-  const auto topics = site.sink().ListTopics(options.topics);
-  if (!topics.ok()) return topics.error();
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto topics, site.sink().ListTopics(options.topics));
   std::vector<Promotion> promotions;
   std::vector<std::string> copies;
   std::string losses;
-  for (const v1::Topic& topic : *topics) {
+  for (const v1::Topic& topic : topics) {
     if (!topic.has_copy() || topic.copy().origin().kind() == v1::COPY_ORIGIN_KIND_BACKUP) continue;
     if (topic.copy().has_promotion() && topic.mode() != v1::TOPIC_MODE_WRITABLE) {
       return MirrorRefusal("NOT_A_COPY",
@@ -435,9 +421,8 @@ Result<std::vector<CopyStatus>> PromoteWithoutSource(Site& site, const PromoteOp
       promotion.source_ends = ToVector(report->source_end_offsets());
       promotion.inherited_config.assign(report->inherited_config().begin(), report->inherited_config().end());
     }
-    const auto offsets = site.sink().ListOffsets(topic);
-    if (!offsets.ok()) return offsets.error();
-    losses += KnownLossText(topic, report, HighWatermarks(*offsets), host.clock.WallMillis());
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto offsets, site.sink().ListOffsets(topic));
+    losses += KnownLossText(topic, report, HighWatermarks(offsets), host.clock.WallMillis());
   }
   if (promotions.empty()) return NothingToPromote();
   WarnOfPatternWithoutCopy(options.topics, copies, host);

@@ -70,11 +70,10 @@ Error ReplaceOldTopic(const Link& link, const TopicPair& pair) {
 }  // namespace
 
 Result<std::vector<std::string>> ResolveByAccepting(Site& site, const std::vector<std::string>& patterns, const Confirmation& confirm) {
-  const auto topics = ListMirroredTopics(site, patterns);
-  if (!topics.ok()) return topics.error();
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto topics, ListMirroredTopics(site, patterns));
   std::vector<v1::Topic> chosen;
   std::string holes;
-  for (const v1::Topic& topic : *topics) {
+  for (const v1::Topic& topic : topics) {
     const std::string& name = topic.topic().name();
     const v1::CopyHole* stopping = FindStoppingHole(topic.copy());
     if (stopping != nullptr && !IsAcceptable(*stopping) && !topic.copy().has_promotion()) {
@@ -101,22 +100,21 @@ Result<std::vector<std::string>> ResolveByAccepting(Site& site, const std::vecto
 }
 
 Result<std::vector<std::string>> ResolveByRecopying(Site& site, const std::vector<std::string>& patterns, const Confirmation& confirm) {
-  auto topics = ListMirroredTopics(site, patterns);
-  if (!topics.ok()) return topics.error();
-  std::erase_if(*topics, [&patterns](const v1::Topic& topic) {
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(auto topics, ListMirroredTopics(site, patterns));
+  std::erase_if(topics, [&patterns](const v1::Topic& topic) {
     const bool named = std::find(patterns.begin(), patterns.end(), topic.topic().name()) != patterns.end();
     return topic.mode() != v1::TOPIC_MODE_COPY || (!named && FindStoppingHole(topic.copy()) == nullptr);
   });
-  if (topics->empty()) return NothingToResolve("stopped copy");
+  if (topics.empty()) return NothingToResolve("stopped copy");
   std::vector<std::string> names;
   std::string list;
-  for (const v1::Topic& topic : *topics) {
+  for (const v1::Topic& topic : topics) {
     names.push_back(topic.topic().name());
     list += (list.empty() ? "" : ", ") + names.back();
   }
   if (Error refused = confirm("deletes the copies of " + list + ", with any records that the source no longer has"); !refused.ok())
     return refused;
-  for (const v1::Topic& topic : *topics) {
+  for (const v1::Topic& topic : topics) {
     // Fails if the copy was promoted during the confirmation.
     if (const auto still_a_copy = site.SetMode(topic, v1::TOPIC_MODE_COPY); !still_a_copy.ok()) return still_a_copy.error();
     if (Error error = site.DeleteTopic(topic); !error.ok()) return error;
@@ -125,9 +123,8 @@ Result<std::vector<std::string>> ResolveByRecopying(Site& site, const std::vecto
 }
 
 Result<std::vector<std::string>> ResolveByFailback(const Link& link, const FailbackOptions& options) {
-  auto listed = ListTopicPairs(link, options.topics);
-  if (!listed.ok()) return listed.error();
-  std::vector<TopicPair>& pairs = listed->pairs;
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(auto listed, ListTopicPairs(link, options.topics));
+  std::vector<TopicPair>& pairs = listed.pairs;
   const bool any_copy =
       std::any_of(pairs.begin(), pairs.end(), [](const TopicPair& pair) { return DecideTopic(pair) == TopicAction::kCopy; });
   std::erase_if(pairs, [](const TopicPair& pair) { return DecideTopic(pair) != TopicAction::kFailback; });
@@ -145,9 +142,8 @@ Result<std::vector<std::string>> ResolveByFailback(const Link& link, const Failb
   std::vector<TopicPair> divergent;
   std::vector<std::string> divergent_names;
   for (TopicPair& pair : pairs) {
-    const auto in_place = FailBackInPlace(link, pair, options.transactions);
-    if (!in_place.ok()) return in_place.error();
-    if (*in_place) continue;
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto in_place, FailBackInPlace(link, pair, options.transactions));
+    if (in_place) continue;
     if (Error error = LogRangesOnlyAtOldSite(link, pair); !error.ok()) return error;
     divergent.push_back(pair);
     divergent_names.push_back(pair.source.key.name);

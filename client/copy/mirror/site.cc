@@ -27,10 +27,9 @@ std::string NeededGrantText(const v1::Grant& grant) {
 }
 
 Result<std::map<std::string, v1::Topic>> SiteTopicsByName(Site& site, const std::vector<std::string>& patterns) {
-  auto topics = site.sink().ListTopics(patterns);
-  if (!topics.ok()) return topics.error();
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(auto topics, site.sink().ListTopics(patterns));
   std::map<std::string, v1::Topic> by_name;
-  for (const v1::Topic& topic : *topics) by_name[topic.topic().name()] = topic;
+  for (const v1::Topic& topic : topics) by_name[topic.topic().name()] = topic;
   return by_name;
 }
 
@@ -47,12 +46,11 @@ Result<v1::Topic> Site::SetMode(v1::Topic topic, v1::TopicMode mode, const std::
     if (edit) edit(&info.emplace(topic.copy()));
     Result<v1::Topic> changed = sink_->SetMode(topic, mode, info);
     if (changed.error().reason() != "VERSION_MISMATCH" || attempt == kSetModeAttemptsMax) return changed;
-    const auto listed = sink_->ListTopics({topic.topic().name()});
-    if (!listed.ok()) return listed.error();
-    if (listed->empty() || KeyOf(listed->front()) != KeyOf(topic) || listed->front().mode_epoch() > topic.mode_epoch()) {
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto listed, sink_->ListTopics({topic.topic().name()}));
+    if (listed.empty() || KeyOf(listed.front()) != KeyOf(topic) || listed.front().mode_epoch() > topic.mode_epoch()) {
       return MirrorRefusal("MODE_CHANGED", "another command has changed the mode of topic " + topic.topic().name() + "; try again");
     }
-    if (listed->front().mode_version() > topic.mode_version()) topic = listed->front();
+    if (listed.front().mode_version() > topic.mode_version()) topic = listed.front();
   }
 }
 
@@ -84,10 +82,9 @@ Result<int64_t> Site::AppendTimeAt(const TopicKey& topic, int32_t partition, int
 
 Result<std::vector<v1::OpenTransaction>> Site::OpenTransactions(const TopicKey& topic) {
   // The partitions also name transactions that the caller may not list.
-  const auto partitions = ListPartitions(topic);
-  if (!partitions.ok()) return partitions.error();
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto partitions, ListPartitions(topic));
   std::map<int64_t, v1::OpenTransaction> by_id;
-  for (const v1::PartitionDetails& partition : *partitions) {
+  for (const v1::PartitionDetails& partition : partitions) {
     if (!partition.has_oldest_open_transaction()) continue;
     by_id[partition.oldest_open_transaction().transaction_id()] = partition.oldest_open_transaction();
   }
@@ -137,10 +134,9 @@ Error Site::CheckGrants(const std::vector<v1::Grant>& needed) {
 }
 
 Result<std::optional<TopicStatus>> Site::ReadReport(const v1::Topic& topic) {
-  const auto value = sink_->GetKey(ReportKey(topic));
-  if (!value.ok()) return value.error();
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto value, sink_->GetKey(ReportKey(topic)));
   TopicStatus report;
-  const bool valid = value->has_value() && report.ParseFromString(**value) && report.report_time_ms() >= topic.copy().start_time_ms();
+  const bool valid = value.has_value() && report.ParseFromString(*value) && report.report_time_ms() >= topic.copy().start_time_ms();
   return valid ? std::optional<TopicStatus>(report) : std::optional<TopicStatus>();
 }
 

@@ -9,12 +9,11 @@ namespace flotilla::copy {
 namespace {
 
 Error MeasureLag(Site& site, const v1::Topic& topic, const std::optional<ByPartition>& source_ends, int64_t now_ms, CopyStatus* status) {
-  const auto offsets = site.sink().ListOffsets(topic);
-  if (!offsets.ok()) return offsets.error();
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto offsets, site.sink().ListOffsets(topic));
   const TopicStatus& report = status->report();
-  LagInput input{.ends = HighWatermarks(*offsets),
+  LagInput input{.ends = HighWatermarks(offsets),
                  .source_ends = source_ends.value_or(ToVector(report.source_end_offsets())),
-                 .last_append_times_ms = ByPartition(offsets->size()),
+                 .last_append_times_ms = ByPartition(offsets.size()),
                  .caught_up_time_ms = report.caught_up_time_ms(),
                  .start_time_ms = topic.copy().start_time_ms(),
                  .now_ms = now_ms};
@@ -22,9 +21,8 @@ Error MeasureLag(Site& site, const v1::Topic& topic, const std::optional<ByParti
   if (input.source_ends.empty() || status->state() == mirror::v1::COPY_STATE_SOURCE_DELETED) return {};
   for (size_t i = 0; i < input.ends.size(); ++i) {
     if (input.ends[i] >= ValueAt(input.source_ends, i)) continue;
-    const auto last = site.sink().LastRecord(topic, static_cast<int32_t>(i));
-    if (!last.ok()) return last.error();
-    input.last_append_times_ms[i] = last->value_or(RecordMark()).append_timestamp_ms;
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto last, site.sink().LastRecord(topic, static_cast<int32_t>(i)));
+    input.last_append_times_ms[i] = last.value_or(RecordMark()).append_timestamp_ms;
   }
   status->set_lag_records(OffsetsBehind(input.ends, input.source_ends));
   // Nobody knows what the source has accepted since its watermarks were read.
@@ -35,9 +33,8 @@ Error MeasureLag(Site& site, const v1::Topic& topic, const std::optional<ByParti
 
 Result<std::optional<CopyStatus>> ReadTopicStatus(Site& site, const v1::Topic& topic, const std::optional<ByPartition>& source_ends,
                                                   const Clock& clock) {
-  const auto report = site.ReadReport(topic);
-  if (!report.ok()) return report.error();
-  std::optional<CopyStatus> status = ClassifyTopic(topic, *report, clock.WallMillis());
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto report, site.ReadReport(topic));
+  std::optional<CopyStatus> status = ClassifyTopic(topic, report, clock.WallMillis());
   if (!status || !topic.has_copy() || topic.copy().has_promotion()) return status;
   // One topic without a leader must not hide the others.
   if (const Error error = MeasureLag(site, topic, source_ends, clock.WallMillis(), &*status); !error.ok()) {
@@ -93,22 +90,19 @@ bool NeedsAttention(const CopyStatus& status) {
 
 Result<std::vector<CopyStatus>> ReadStatus(Site& site, const std::vector<std::string>& patterns, const Clock& clock) {
   if (const auto id = site.sink().ClusterId(); !id.ok()) return id.error().Prefixed("destination");
-  const auto topics = site.sink().ListTopics(patterns);
-  if (!topics.ok()) return topics.error();
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto topics, site.sink().ListTopics(patterns));
   std::vector<CopyStatus> all;
-  for (const v1::Topic& topic : *topics) {
-    const auto status = ReadTopicStatus(site, topic, std::nullopt, clock);
-    if (!status.ok()) return status.error();
-    if (status->has_value()) all.push_back(**status);
+  for (const v1::Topic& topic : topics) {
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto status, ReadTopicStatus(site, topic, std::nullopt, clock));
+    if (status.has_value()) all.push_back(*status);
   }
   return all;
 }
 
 Result<std::vector<CopyStatus>> ReadStatus(const Link& link, const std::vector<std::string>& patterns) {
-  const auto listed = ListTopicPairs(link, patterns);
-  if (!listed.ok()) return listed.error();
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto listed, ListTopicPairs(link, patterns));
   std::vector<CopyStatus> all;
-  for (const TopicPair& pair : listed->pairs) {
+  for (const TopicPair& pair : listed.pairs) {
     const TopicAction action = DecideTopic(pair);
     if (action == TopicAction::kReverse) continue;
     std::optional<ByPartition> source_ends;
@@ -129,21 +123,19 @@ Result<std::vector<CopyStatus>> ReadStatus(const Link& link, const std::vector<s
     }
     if (source_ends || status.state() == mirror::v1::COPY_STATE_STOPPED) continue;
     if (action == TopicAction::kPromoted) {
-      const Result<std::string> writes = DescribeWritesAtSource(link, pair);
-      if (!writes.ok()) return writes.error();
-      status.set_problem(*writes);
+      FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::string writes, DescribeWritesAtSource(link, pair));
+      status.set_problem(writes);
       continue;
     }
     status.set_state(pair.sink ? mirror::v1::COPY_STATE_STOPPED : mirror::v1::COPY_STATE_STALE);
     status.set_problem("the destination has no copy of this source topic");
   }
-  for (const v1::Topic& topic : listed->without_source) {
-    auto found = ReadTopicStatus(link.sink_site, topic, std::nullopt, link.host.clock);
-    if (!found.ok()) return found.error();
-    if (!found->has_value()) continue;
-    CopyStatus& status = all.emplace_back(std::move(**found));
-    const auto hidden = listed->hidden.find(status.topic());
-    const bool deleted = hidden == listed->hidden.end();
+  for (const v1::Topic& topic : listed.without_source) {
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(auto found, ReadTopicStatus(link.sink_site, topic, std::nullopt, link.host.clock));
+    if (!found.has_value()) continue;
+    CopyStatus& status = all.emplace_back(std::move(*found));
+    const auto hidden = listed.hidden.find(status.topic());
+    const bool deleted = hidden == listed.hidden.end();
     status.set_state(deleted ? mirror::v1::COPY_STATE_SOURCE_DELETED : mirror::v1::COPY_STATE_FAILING);
     status.set_problem(deleted ? "the source topic was deleted; the copy stays" : std::string(hidden->second.message()));
   }

@@ -152,9 +152,8 @@ Error TopicCopier::ReadSinkEnds() {
     if (Error error = sink.ApplyStartOffsets(topic_); !error.ok()) return error;
     start_offsets_applied_ = true;
   }
-  const auto offsets = sink.ListOffsets(topic_);
-  if (!offsets.ok()) return offsets.error();
-  const ByPartition ends = HighWatermarks(*offsets);
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto offsets, sink.ListOffsets(topic_));
+  const ByPartition ends = HighWatermarks(offsets);
   ends_.resize(std::max(jobs_.size(), ends.size()));
   last_append_times_ms_.resize(jobs_.size());
   for (size_t i = 0; i < ends_.size(); ++i) ends_[i] = ValueAt(ends, i);
@@ -186,16 +185,15 @@ Error TopicCopier::CheckSource(const SourceTopic& source) {
   now.ends = HighWatermarks(*offsets);
   source_stable_ends_.clear();
   for (const PartitionOffsets& partition : *offsets) source_stable_ends_.push_back(partition.last_stable_offset);
-  auto holes = FindLostRecords(source);
-  if (!holes.ok()) return holes.error();
-  if (holes->empty()) *holes = HolesBetween(v1::COPY_HOLE_KIND_DIVERGED, now.ends, ends_, now.time_ms);
-  if (holes->empty() && MayHaveMissedKafkaTombstones(source, now)) {
-    v1::CopyHole& hole = holes->emplace_back();
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(auto holes, FindLostRecords(source));
+  if (holes.empty()) holes = HolesBetween(v1::COPY_HOLE_KIND_DIVERGED, now.ends, ends_, now.time_ms);
+  if (holes.empty() && MayHaveMissedKafkaTombstones(source, now)) {
+    v1::CopyHole& hole = holes.emplace_back();
     hole.set_kind(v1::COPY_HOLE_KIND_MISSED_TOMBSTONES);
     hole.set_partition(-1);
   }
-  if (!holes->empty()) StopJobs();
-  if (Error error = RecordHoles(*holes, IsCompacted(source)); !error.ok()) return error;
+  if (!holes.empty()) StopJobs();
+  if (Error error = RecordHoles(holes, IsCompacted(source)); !error.ok()) return error;
   latest_ = std::move(now);
   latest_is_of_this_round_ = true;
   return {};

@@ -37,10 +37,10 @@ class LocalConsole::State {
         server_(loop_, settings_, backend_, authenticator_) {}
 
   Status Listen() {
-    Result<std::unique_ptr<Listener>> listener =
-        Listener::Open(loop_, {.address = {.host = "127.0.0.1", .port = options_.port}, .connections_max = kLocalConnectionsMax});
-    if (!listener.ok()) return listener.status();
-    listener_ = *std::move(listener);
+    FLOTILLA_ASSIGN_OR_RETURN(
+        std::unique_ptr<Listener> listener,
+        Listener::Open(loop_, {.address = {.host = "127.0.0.1", .port = options_.port}, .connections_max = kLocalConnectionsMax}));
+    listener_ = std::move(listener);
     return {};
   }
 

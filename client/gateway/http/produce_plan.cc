@@ -69,18 +69,17 @@ client::Error ProducePlan::Add(cli::OwnedRecord record, uint32_t line) {
   const int32_t count = topic_->partitions_size();
   const int32_t number = record.partition.value_or(record.key ? PartitionForKey(*record.key, count) : keyless_partition_);
   if (number >= count) return PartitionNotFound(*topic_, number);
-  const client::Result<std::string> encoded = EncodeAsRecordSet(std::move(record));
-  if (!encoded.ok()) return encoded.error();
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::string encoded, EncodeAsRecordSet(std::move(record)));
 
   const auto [index, is_new] = indexes_.emplace(number, static_cast<uint32_t>(partitions_.size()));
   if (is_new) partitions_.push_back({.number = number});
   std::vector<Batch>& batches = partitions_[index->second].batches;
-  if (batches.empty() || batches.back().records.size() + encoded->size() > batch_bytes_max_) batches.emplace_back();
+  if (batches.empty() || batches.back().records.size() + encoded.size() > batch_bytes_max_) batches.emplace_back();
   Batch& batch = batches.back();
   records_.push_back({.partition_index = index->second,
                       .batch = static_cast<uint32_t>(batches.size() - 1),
                       .record = static_cast<uint32_t>(batch.lines.size())});
-  batch.records += *encoded;
+  batch.records += encoded;
   batch.lines.push_back(line);
   return {};
 }

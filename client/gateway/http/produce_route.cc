@@ -63,9 +63,8 @@ client::Result<ProduceQuery> ParseProduceQuery(const Context& context, int64_t n
     query.body = values ? ProduceQuery::Body::kValueLines : ProduceQuery::Body::kRecordLines;
     const std::string problem = cli::CompressionProblem(context.request.body.view());
     if (!problem.empty()) return BadRequest("the body is " + problem);
-    const client::Result<Charset> charset = CharsetOf(context.request);
-    if (!charset.ok()) return charset.error();
-    query.charset = *charset;
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const Charset charset, CharsetOf(context.request));
+    query.charset = charset;
   } else if (parameters.Text("format")) {
     return BadRequest("format applies to JSON lines; add the header Content-Type: application/x-ndjson");
   } else {

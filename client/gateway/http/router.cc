@@ -135,9 +135,8 @@ struct Router::State {
 
   // The checks that need no credentials.
   client::Result<MatchedRoute> Match(const Request& request) const {
-    client::Result<Target> target = ParseTarget(request.target);
-    if (!target.ok()) return target.error();
-    MatchedRoute route = MatchRoute(*std::move(target), base_path);
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(Target target, ParseTarget(request.target));
+    MatchedRoute route = MatchRoute(std::move(target), base_path);
     client::Error error = CheckHost(request, services.settings);
     // Any site may link to the console. Its files hold no secret, and refuse to be framed.
     if (error.ok() && (route.kind != RouteKind::kConsole || request.method != "GET")) error = CheckOrigin(request, services.settings);

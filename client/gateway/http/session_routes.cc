@@ -79,9 +79,8 @@ client::Result<Response> ExchangeLink(Authenticator& authenticator, const Reques
                       google::protobuf::util::JsonStringToMessage(std::string(request.body.view()), &body).ok();
   const auto code = body.fields().find("code");
   if (!parsed || code == body.fields().end()) return BadRequest(R"(the body must be {"code":"CODE"})");
-  const client::Result<std::string> token = authenticator.RedeemLink(code->second.string_value());
-  if (!token.ok()) return token.error();
-  return Response{.content_type = "application/json", .body = Bytes("{\"token\":" + JsonString(*token) + "}\n")};
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::string token, authenticator.RedeemLink(code->second.string_value()));
+  return Response{.content_type = "application/json", .body = Bytes("{\"token\":" + JsonString(token) + "}\n")};
 }
 
 }  // namespace flotilla::gateway::web

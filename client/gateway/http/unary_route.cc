@@ -119,9 +119,8 @@ client::Error ParseCall(std::string_view body, bool json, ProtoMessage& call) {
 }
 
 client::Error ParseJsonCall(const Request& request, const Settings& settings, ProtoMessage& call) {
-  const client::Result<Charset> charset = CharsetOf(request);
-  if (!charset.ok()) return charset.error();
-  const client::Result<Bytes> text = ConvertToUtf8(request.body, *charset, settings.body_bytes_max);
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const Charset charset, CharsetOf(request));
+  const client::Result<Bytes> text = ConvertToUtf8(request.body, charset, settings.body_bytes_max);
   return text.ok() ? ParseCall(text->view(), /*json=*/true, call) : text.error();
 }
 

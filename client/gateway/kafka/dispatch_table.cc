@@ -33,11 +33,10 @@ Result<wire::Buffers> DispatchTable::AnswerApiVersions(Context& context, const B
     response.api_keys.push_back(VersionRangeOf(own));
     return wire::EncodeResponse(header, response);
   }
-  const Result<wire::ApiVersionsRequest> request = wire::Decode<wire::ApiVersionsRequest>(body, context.version());
-  if (!request.ok()) return request.status();
+  FLOTILLA_ASSIGN_OR_RETURN(const wire::ApiVersionsRequest request, wire::Decode<wire::ApiVersionsRequest>(body, context.version()));
   context.connection().api_versions_version = context.version();
-  if (!request->client_software_name.empty()) {
-    context.connection().client_software = Escaped(request->client_software_name + " " + request->client_software_version);
+  if (!request.client_software_name.empty()) {
+    context.connection().client_software = Escaped(request.client_software_name + " " + request.client_software_version);
   }
   for (const wire::Api& api : wire::Apis()) {
     if (api.key == own.key || routes_.contains(api.key)) response.api_keys.push_back(VersionRangeOf(api));

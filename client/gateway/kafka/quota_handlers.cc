@@ -76,10 +76,9 @@ Result<v1::SetQuotaRequest> ToSetQuota(const wire::QuotaAlteration& alteration) 
     if (operation.key != kProducerByteRate && operation.key != kConsumerByteRate) {
       return InvalidQuota("the quota " + Escaped(operation.key) + " is not supported; use producer_byte_rate or consumer_byte_rate");
     }
-    const Result<int64_t> rate = ToByteRate(operation);
-    if (!rate.ok()) return rate.status();
-    if (operation.key == kProducerByteRate) call.mutable_quota()->set_in_bytes_per_second(*rate);
-    else call.mutable_quota()->set_out_bytes_per_second(*rate);
+    FLOTILLA_ASSIGN_OR_RETURN(const int64_t rate, ToByteRate(operation));
+    if (operation.key == kProducerByteRate) call.mutable_quota()->set_in_bytes_per_second(rate);
+    else call.mutable_quota()->set_out_bytes_per_second(rate);
   }
   return call;
 }

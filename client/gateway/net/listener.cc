@@ -78,13 +78,12 @@ Result<int> BindAndListen(const config::Address& address) {
 }  // namespace
 
 Result<std::unique_ptr<Listener>> Listener::Open(EventLoop& loop, ListenerOptions options) {
-  const Result<int> fd = BindAndListen(options.address);
-  if (!fd.ok()) return fd.status();
+  FLOTILLA_ASSIGN_OR_RETURN(const int fd, BindAndListen(options.address));
   sockaddr_storage bound{};
   socklen_t length = sizeof(bound);
-  PCHECK(::getsockname(*fd, reinterpret_cast<sockaddr*>(&bound), &length) == 0);
+  PCHECK(::getsockname(fd, reinterpret_cast<sockaddr*>(&bound), &length) == 0);
   options.address.port = AddressOf(bound, length).port;
-  return std::unique_ptr<Listener>(new Listener(loop, *fd, std::move(options)));
+  return std::unique_ptr<Listener>(new Listener(loop, fd, std::move(options)));
 }
 
 Listener::Listener(EventLoop& loop, int fd, ListenerOptions options)

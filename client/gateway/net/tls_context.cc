@@ -75,12 +75,10 @@ void SslDeleter::operator()(ssl_ctx_st* context) const { SSL_CTX_free(context); 
 Result<std::unique_ptr<TlsContext>> TlsContext::Open(const TlsSettings& settings, const Clock& clock) {
   std::unique_ptr<TlsContext> context(new TlsContext(settings.client_auth));
   const tls::KeyFiles names = {.authorities = "tls.ca", .certificate = "tls.cert", .key = "tls.key"};
-  Result<std::unique_ptr<tls::KeyWatch>> watch = tls::KeyWatch::Open(settings.files, tls::Use::kServer, names, clock);
-  if (!watch.ok()) return watch.status();
-  context->watch_ = *std::move(watch);
-  Result<std::unique_ptr<tls::Trust>> trust = tls::Trust::Open(*context->watch_, settings.crl_file, clock);
-  if (!trust.ok()) return trust.status();
-  context->trust_ = *std::move(trust);
+  FLOTILLA_ASSIGN_OR_RETURN(std::unique_ptr<tls::KeyWatch> watch, tls::KeyWatch::Open(settings.files, tls::Use::kServer, names, clock));
+  context->watch_ = std::move(watch);
+  FLOTILLA_ASSIGN_OR_RETURN(std::unique_ptr<tls::Trust> trust, tls::Trust::Open(*context->watch_, settings.crl_file, clock));
+  context->trust_ = std::move(trust);
   FLOTILLA_RETURN_IF_ERROR(context->LoadKeys());
   context->watcher_ = StartReloadThread([self = context.get()] {
     self->watch_->Look();

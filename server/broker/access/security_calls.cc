@@ -149,10 +149,9 @@ class SecurityCalls final : public CallService {
     const auto response = std::make_shared<v1::ImportAccessResponse>();
     const auto decide = [wanted = *parsed, caller = call.principal(), response](
                             const metadata::Image& image, const metadata::Context&) -> Result<std::vector<metadata::Record>> {
-      Result<security::ImportPlan> plan = security::PlanAccessImport(wanted, caller, image);
-      if (!plan.ok()) return plan.status();
-      *response = std::move(plan->response);
-      return std::move(plan->records);
+      FLOTILLA_ASSIGN_OR_RETURN(security::ImportPlan plan, security::PlanAccessImport(wanted, caller, image));
+      *response = std::move(plan.response);
+      return std::move(plan.records);
     };
     Submit(call, {.decide = decide}, [response](const metadata::Image&) { return response->SerializeAsString(); });
   }
@@ -214,9 +213,8 @@ class SecurityCalls final : public CallService {
     const bool unchecked = own && security::ModeOf(image) != security::Mode::kOn;
     v1::CheckAccessResponse response;
     for (const v1::Grant& wanted : request.batch()) {
-      const Result<security::SubjectGrant> grant = security::GrantOf(wanted);
-      if (!grant.ok()) return grant.status();
-      response.add_batch_allowed(unchecked || security::Judge(image, own ? caller : request.user(), security::NeedOf(*grant)).allowed);
+      FLOTILLA_ASSIGN_OR_RETURN(const security::SubjectGrant grant, security::GrantOf(wanted));
+      response.add_batch_allowed(unchecked || security::Judge(image, own ? caller : request.user(), security::NeedOf(grant)).allowed);
     }
     return response;
   }

@@ -132,27 +132,25 @@ KeyCalls::~KeyCalls() {
 // --- Calls
 
 Result<KeyCalls::Call> KeyCalls::NewCall(PendingCall pending, const v1::TopicRef& ref, std::optional<int32_t> partition) {
-  const Result<const metadata::Topic*> topic = FindTopic(ref, member_.image());
-  if (!topic.ok()) return topic.status();
-  if (!metadata::IsCompacted(**topic)) {
-    return Refuse(Refusal::kUnsupported, "topic " + Quoted((*topic)->name) +
+  FLOTILLA_ASSIGN_OR_RETURN(const metadata::Topic* topic, FindTopic(ref, member_.image()));
+  if (!metadata::IsCompacted(*topic)) {
+    return Refuse(Refusal::kUnsupported, "topic " + Quoted(topic->name) +
                                              " is not compacted; to enable compaction: flotilla topic alter NAME --set cleanup=compact")
-        .With("topic", (*topic)->name);
+        .With("topic", topic->name);
   }
   const Caller* caller = pending.caller();
   if (caller == nullptr) return Status(Reason::kCancelled, "the call has ended");
-  Call call{.caller = *caller, .topic = (*topic)->id, .one_partition = pending.forwarded()};
-  call.transactional = metadata::AcceptsTransactions(**topic);
+  Call call{.caller = *caller, .topic = topic->id, .one_partition = pending.forwarded()};
+  call.transactional = metadata::AcceptsTransactions(*topic);
   if (partition) {
     // The forwarding node has checked the level, and this node's metadata may be older.
     if (!call.one_partition) {
       FLOTILLA_RETURN_IF_ERROR(metadata::CheckLevel("reading keys by partition", feature::kKafkaTopics.level, member_.image()));
     }
-    const Result<metadata::PartitionKey> key = FindPartition(ref, *partition, member_.image());
-    if (!key.ok()) return key.status();
-    call.partition = key->partition;
-  } else if (metadata::HasFreeKeyPlacement(**topic)) {
-    FLOTILLA_RETURN_IF_ERROR(metadata::CheckKeyDeterminesPartition(**topic));
+    FLOTILLA_ASSIGN_OR_RETURN(const metadata::PartitionKey key, FindPartition(ref, *partition, member_.image()));
+    call.partition = key.partition;
+  } else if (metadata::HasFreeKeyPlacement(*topic)) {
+    FLOTILLA_RETURN_IF_ERROR(metadata::CheckKeyDeterminesPartition(*topic));
     call.partition = 0;  // the only one, also if the topic grows during the call
   }
   // The forwarding node waits a little longer than the leader.

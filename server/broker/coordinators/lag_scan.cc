@@ -13,9 +13,8 @@ constexpr int kRoundsMax = 3;
 
 Status CheckHasLeader(const metadata::Image& image, const LeaderTable& leaders, const groups::PartitionId& partition) {
   const metadata::PartitionKey key{.topic = partition.topic, .partition = partition.partition};
-  const Result<GroupId> group = GroupOf(image, key);
-  if (!group.ok()) return group.status();
-  const Leader leader = leaders.Of(*group);
+  FLOTILLA_ASSIGN_OR_RETURN(const GroupId group, GroupOf(image, key));
+  const Leader leader = leaders.Of(group);
   return leader.node.value() != 0 ? Status() : LeaderIsElsewhere(image, key, leader);
 }
 

@@ -128,10 +128,10 @@ Result<v1::ConsumerHeartbeatResponse> GroupCalls::ApplyConsumerHeartbeat(const v
   const std::string reader = member_.authorizer.Enforces(caller.principal) ? caller.principal : "";
   const groups::TopicCatalog catalog{.matching = [&](const std::string& regex) { return topic_regexes_.Matching(image, regex, reader); },
                                      .shapes = [&image](const std::set<std::string>& wanted) { return ShapesOf(image, wanted); }};
-  const Result<groups::ConsumerAssignment> assignment =
-      groups::ConsumerGroup(group).Heartbeat(ConsumerHeartbeatOf(request, caller, image), catalog, coordinator.now());
-  if (!assignment.ok()) return assignment.status();
-  v1::ConsumerHeartbeatResponse response = ConsumerResponseOf(*assignment, image);
+  FLOTILLA_ASSIGN_OR_RETURN(
+      const groups::ConsumerAssignment assignment,
+      groups::ConsumerGroup(group).Heartbeat(ConsumerHeartbeatOf(request, caller, image), catalog, coordinator.now()));
+  v1::ConsumerHeartbeatResponse response = ConsumerResponseOf(assignment, image);
   RecordGroupUsage(member_.authorizer, caller, request.group(), response.assignment());
   return response;
 }

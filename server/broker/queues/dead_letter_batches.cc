@@ -18,10 +18,9 @@ Result<std::string> FramedLetterOf(const DeadJob& job, const DeadLetterTarget& t
   if (!letter.record.ParseFromString(job.serialized_record)) {
     return Status(Reason::kDataLoss, "the record at offset " + std::to_string(letter.offset.value()) + " does not decode");
   }
-  Result<v1::Record> record = queues::EncodeDeadLetter(letter, target.record_bytes_max);
-  if (!record.ok()) return record.status();
+  FLOTILLA_ASSIGN_OR_RETURN(v1::Record record, queues::EncodeDeadLetter(letter, target.record_bytes_max));
   v1::RecordSet set;
-  *set.add_records() = *std::move(record);
+  *set.add_records() = std::move(record);
   return set.SerializeAsString();
 }
 

@@ -112,12 +112,11 @@ Status CheckNewDeadLetterTopic(const queues::Queue& queue, const v1::AlterQueueR
 }
 
 Result<queues::ImportedPartition> ResolveImported(const metadata::Image& image, const std::string& topic, uint32_t partition) {
-  const Result<const metadata::Topic*> found = metadata::SelectTopic({.topic_namespace = "", .name = topic, .id = {}}, image);
-  if (!found.ok()) return found.status();
+  FLOTILLA_ASSIGN_OR_RETURN(const metadata::Topic* found, metadata::SelectTopic({.topic_namespace = "", .name = topic, .id = {}}, image));
   const Result<metadata::PartitionChoice> choice =
-      metadata::SelectPartition({.topic_namespace = "", .name = topic, .id = (*found)->id}, partition, image);
+      metadata::SelectPartition({.topic_namespace = "", .name = topic, .id = found->id}, partition, image);
   if (!choice.ok()) return choice.status();
-  const transactions::TopicPartition key{.topic = (*found)->id, .partition = partition};
+  const transactions::TopicPartition key{.topic = found->id, .partition = partition};
   return queues::ImportedPartition{.topic = key.topic, .recovery = LastRecoveryOf(image, key)};
 }
 

@@ -71,13 +71,12 @@ Result<SettledOutcomes> WorkerCalls::Apply(PendingCall call, const google::proto
   receipts.reserve(static_cast<size_t>(outcomes.size()));
   std::set<Uuid> authorized;
   for (const v1::Outcome& outcome : outcomes) {
-    const Result<queues::Receipt> receipt = queues::DecodeReceipt(outcome.receipt());
-    if (!receipt.ok()) return receipt.status();
-    const Uuid* topic = authorizes ? queue->TopicOf(*receipt) : nullptr;
+    FLOTILLA_ASSIGN_OR_RETURN(const queues::Receipt receipt, queues::DecodeReceipt(outcome.receipt()));
+    const Uuid* topic = authorizes ? queue->TopicOf(receipt) : nullptr;
     if (topic != nullptr && authorized.insert(*topic).second) {
       FLOTILLA_RETURN_IF_ERROR(AuthorizePartition(member_.image(), member_.authorizer, principal, {.topic = *topic, .partition = 0}));
     }
-    receipts.push_back(*receipt);
+    receipts.push_back(receipt);
   }
   const queues::Now now = coordinator.queue_time();
   settled.results.Reserve(outcomes.size());

@@ -14,9 +14,8 @@ Status Authorizer::CheckCall(std::string_view principal, std::string_view method
   const security::Rule* rule = security::FindRule(method);
   // A method without a rule is an internal step of a call that was already authorized.
   if (rule == nullptr || (principal == security::kNode && rule->Has(security::kForNodes))) return {};
-  const Result<std::set<security::Need>> needs = security::NeedsOf(image, *rule, request);
-  if (!needs.ok()) return needs.status();
-  for (const security::Need& need : *needs) FLOTILLA_RETURN_IF_ERROR(gate_.Final(security::Permit(image, principal, need)));
+  FLOTILLA_ASSIGN_OR_RETURN(const std::set<security::Need> needs, security::NeedsOf(image, *rule, request));
+  for (const security::Need& need : needs) FLOTILLA_RETURN_IF_ERROR(gate_.Final(security::Permit(image, principal, need)));
   return {};
 }
 

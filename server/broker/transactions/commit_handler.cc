@@ -148,12 +148,11 @@ Result<std::optional<v1::CommitResponse>> CommitHandler::FindEarlyResponse(const
     return *committed ? Early(CommittedResponse(**committed, true)) : Early();
   }
   if (!attempt.token) return Early();
-  const Result<groups::TokenVerdict> verdict = groups_.CheckToken(*attempt.coordinator, *attempt.token);
-  if (!verdict.ok()) return verdict.status();
-  if (verdict->kind == groups::TokenVerdict::Kind::kValid) return Early();
-  if (verdict->kind == groups::TokenVerdict::Kind::kCommitted) return Early(CommittedResponse(verdict->transaction, true));
+  FLOTILLA_ASSIGN_OR_RETURN(const groups::TokenVerdict verdict, groups_.CheckToken(*attempt.coordinator, *attempt.token));
+  if (verdict.kind == groups::TokenVerdict::Kind::kValid) return Early();
+  if (verdict.kind == groups::TokenVerdict::Kind::kCommitted) return Early(CommittedResponse(verdict.transaction, true));
   v1::CommitResponse outdated;
-  outdated.set_message(verdict->why);
+  outdated.set_message(verdict.why);
   return Early(std::move(outdated));
 }
 

@@ -38,14 +38,13 @@ std::string TransactionPageToken(const v1::TransactionDescription& last) {
 }
 
 Result<TransactionPage> TransactionPageOf(const v1::ListTransactionsRequest& request) {
-  const Result<Page> page = PageOf(std::min(request.page_size(), limits::kPageSizeMax), request.page_token());
-  if (!page.ok()) return page.status();
-  if (page->after.empty()) return TransactionPage{.size = page->size};
-  const char* const end = page->after.data() + page->after.size();
+  FLOTILLA_ASSIGN_OR_RETURN(const Page page, PageOf(std::min(request.page_size(), limits::kPageSizeMax), request.page_token()));
+  if (page.after.empty()) return TransactionPage{.size = page.size};
+  const char* const end = page.after.data() + page.after.size();
   int64_t id = 0;
-  const auto [colon, error] = std::from_chars(page->after.data(), end, id);
+  const auto [colon, error] = std::from_chars(page.after.data(), end, id);
   if (error != std::errc() || colon == end || *colon != ':') return InvalidPageToken(request.page_token());
-  return TransactionPage{.after = {std::string(colon + 1, end), id}, .size = page->size};
+  return TransactionPage{.after = {std::string(colon + 1, end), id}, .size = page.size};
 }
 
 // Fills a page from sorted descriptions.
@@ -170,25 +169,24 @@ Status CheckTransactionPage(const v1::ListTransactionsRequest& request) { return
 
 Result<v1::ListTransactionsResponse> ListTransactionsOf(const transactions::TransactionTable& table,
                                                         const v1::ListTransactionsRequest& request, const TransactionAudience& audience) {
-  const Result<TransactionPage> page = TransactionPageOf(request);
-  if (!page.ok()) return page.status();
+  FLOTILLA_ASSIGN_OR_RETURN(const TransactionPage page, TransactionPageOf(request));
   const TransactionFilter filter(request, audience);
   // One more than the page holds shows that there is a next page.
   std::map<TransactionSortKey, transactions::Transaction> first;
   const auto consider = [&](const transactions::Transaction& transaction) {
     TransactionSortKey key = TransactionSortKeyOf(transaction.row);
-    if (key <= page->after || (first.size() > page->size && key > first.rbegin()->first) || !filter.Matches(transaction)) return;
+    if (key <= page.after || (first.size() > page.size && key > first.rbegin()->first) || !filter.Matches(transaction)) return;
     first.emplace(std::move(key), transaction);
-    if (first.size() > page->size + 1) first.erase(std::prev(first.end()));
+    if (first.size() > page.size + 1) first.erase(std::prev(first.end()));
   };
   for (const transactions::Transaction* transaction : table.store().Unfinished()) consider(*transaction);
   const auto& ids = table.store().transactional_ids();
   const std::string& prefix = request.transactional_id_prefix();
-  for (auto at = ids.lower_bound(std::max(prefix, page->after.first)); filter.wants_finished() && at != ids.end(); ++at) {
-    if (!at->first.starts_with(prefix) || (first.size() > page->size && at->first > first.rbegin()->first.first)) break;
+  for (auto at = ids.lower_bound(std::max(prefix, page.after.first)); filter.wants_finished() && at != ids.end(); ++at) {
+    if (!at->first.starts_with(prefix) || (first.size() > page.size && at->first > first.rbegin()->first.first)) break;
     consider(*table.Lookup(at->first, TransactionId{}));
   }
-  TransactionPageBuilder builder(page->size);
+  TransactionPageBuilder builder(page.size);
   for (const auto& [key, transaction] : first) {
     if (!builder.Add(DescribeTransaction(transaction, table.store().clock_ms(), audience))) break;
   }
@@ -197,8 +195,7 @@ Result<v1::ListTransactionsResponse> ListTransactionsOf(const transactions::Tran
 
 Result<v1::ListTransactionsResponse> MergeTransactionPages(std::vector<v1::ListTransactionsResponse> pages,
                                                            const v1::ListTransactionsRequest& request) {
-  const Result<TransactionPage> page = TransactionPageOf(request);
-  if (!page.ok()) return page.status();
+  FLOTILLA_ASSIGN_OR_RETURN(const TransactionPage page, TransactionPageOf(request));
   std::map<TransactionSortKey, v1::TransactionDescription> sorted;
   // Beyond the end of a coordinator's full page, some of its transactions are missing.
   std::optional<TransactionSortKey> known_until;
@@ -210,7 +207,7 @@ Result<v1::ListTransactionsResponse> MergeTransactionPages(std::vector<v1::ListT
     for (v1::TransactionDescription& description : *part.mutable_transactions())
       sorted[TransactionSortKeyOf(description)].Swap(&description);
   }
-  TransactionPageBuilder builder(page->size);
+  TransactionPageBuilder builder(page.size);
   for (auto& [key, description] : sorted) {
     if ((known_until && key > *known_until) || !builder.Add(std::move(description))) break;
   }

@@ -48,10 +48,9 @@ Status CheckCommitWithGroup(const internal::v1::RawCommitRequest& request) {
     return InvalidField(request.transactional_id().empty() ? "sequence" : "transactional_id",
                         "cannot be used with group; leave it out, because the token makes a retry safe");
   }
-  const Result<groups::PollToken> token = groups::DecodePollToken(request.done());
-  if (!token.ok()) return token.status();
-  if (!token->transactional) return InvalidField("done", "is not a transactional token; pass the token of a Poll with `transactional`");
-  if (token->offsets.empty() && !request.writes().empty()) {
+  FLOTILLA_ASSIGN_OR_RETURN(const groups::PollToken token, groups::DecodePollToken(request.done()));
+  if (!token.transactional) return InvalidField("done", "is not a transactional token; pass the token of a Poll with `transactional`");
+  if (token.offsets.empty() && !request.writes().empty()) {
     return InvalidField("done", "is the token of a response without records, so it cannot have writes; poll again");
   }
   return {};
@@ -86,9 +85,8 @@ Result<std::vector<queues::Receipt>> ReceiptsOf(const internal::v1::RawCommitReq
   std::vector<queues::Receipt> receipts;
   receipts.reserve(count);
   for (const std::string& bytes : request.receipts()) {
-    const Result<queues::Receipt> receipt = queues::DecodeReceipt(bytes);
-    if (!receipt.ok()) return receipt.status();
-    receipts.push_back(*receipt);
+    FLOTILLA_ASSIGN_OR_RETURN(const queues::Receipt receipt, queues::DecodeReceipt(bytes));
+    receipts.push_back(receipt);
   }
   std::sort(receipts.begin(), receipts.end());
   const auto same_job = [](const queues::Receipt& a, const queues::Receipt& b) { return a.incarnation == b.incarnation && a.job == b.job; };

@@ -48,9 +48,8 @@ Result<internal::v1::MemberRow> UpdatedRow(internal::v1::MemberRow row, const Co
   internal::v1::ConsumerMemberRow& consumer = *row.mutable_consumer();
   if (call.topic_regex) consumer.set_topic_regex(*call.topic_regex);
   if (!consumer.topic_regex().empty()) {
-    const Result<std::vector<std::string>> matches = catalog.matching(consumer.topic_regex());
-    if (!matches.ok()) return matches.status();
-    for (const std::string& topic : *matches) {
+    FLOTILLA_ASSIGN_OR_RETURN(const std::vector<std::string> matches, catalog.matching(consumer.topic_regex()));
+    for (const std::string& topic : matches) {
       if (!named.contains(topic)) row.add_topics(topic);
     }
   }
@@ -108,13 +107,11 @@ Result<const ConsumerGroup::Member*> ConsumerGroup::Identify(const ConsumerHeart
 
 Result<ConsumerAssignment> ConsumerGroup::Heartbeat(const ConsumerHeartbeat& call, const TopicCatalog& catalog, Now now) {
   const bool joins = call.member_epoch == 0;
-  const Result<const Member*> before = Identify(call);
-  if (!before.ok()) return before.status();
-  const Result<internal::v1::MemberRow> row = UpdatedRow(joins ? JoiningRow(call) : (*before)->row, call, catalog);
-  if (!row.ok()) return row.status();
-  FLOTILLA_RETURN_IF_ERROR(group_.CheckLimits(*row, *before));
+  FLOTILLA_ASSIGN_OR_RETURN(const Member* before, Identify(call));
+  FLOTILLA_ASSIGN_OR_RETURN(const internal::v1::MemberRow row, UpdatedRow(joins ? JoiningRow(call) : before->row, call, catalog));
+  FLOTILLA_RETURN_IF_ERROR(group_.CheckLimits(row, before));
   std::set<std::string> subscriptions = group_.Subscriptions();
-  subscriptions.insert(row->topics().begin(), row->topics().end());
+  subscriptions.insert(row.topics().begin(), row.topics().end());
   // The subscription of former members of Flotilla's own protocol must not commit offset 0 on a new topic: Kafka's clients apply
   // auto.offset.reset.
   const auto is_kafka_consumer = [](const auto& entry) { return entry.second.row.has_consumer(); };
@@ -124,7 +121,7 @@ Result<ConsumerAssignment> ConsumerGroup::Heartbeat(const ConsumerHeartbeat& cal
   }
   FLOTILLA_RETURN_IF_ERROR(group_.Follow(catalog.shapes(subscriptions), now));
 
-  Member& member = Store(*row, *before, now);
+  Member& member = Store(row, before, now);
   const bool first_response = !member.assignment_size;  // of this coordinator
   if (joins) {
     Join(member, now);

@@ -51,9 +51,8 @@ Status ApplyPendingRows(const internal::v1::GroupChange& change, PendingOffsets*
   for (const internal::v1::PendingOffsetsRow& row : change.pending()) {
     PendingOffsets::Transaction transaction{.start_time_ms = row.start_time_ms()};
     for (const internal::v1::PendingOffsetRow& offset : row.offsets()) {
-      const Result<PartitionId> partition = IdOf(offset.key());
-      if (!partition.ok()) return partition.status();
-      transaction.offsets[*partition] = {
+      FLOTILLA_ASSIGN_OR_RETURN(const PartitionId partition, IdOf(offset.key()));
+      transaction.offsets[partition] = {
           .next = Offset{offset.next_offset()}, .metadata = offset.metadata(), .leader_epoch = LeaderEpochIn(offset)};
     }
     pending->Restore(TransactionId{row.transaction_id()}, std::move(transaction));
@@ -139,14 +138,12 @@ Status Group::Apply(const internal::v1::GroupChange& change) {
   for (const std::string& id : change.removed_members()) members_.erase(id);
   for (const internal::v1::MemberRow& row : change.members()) members_[row.member()].row = row;
   for (const internal::v1::GroupPartitionKey& key : change.removed_partitions()) {
-    const Result<PartitionId> id = IdOf(key);
-    if (!id.ok()) return id.status();
-    partitions_.erase(*id);
+    FLOTILLA_ASSIGN_OR_RETURN(const PartitionId id, IdOf(key));
+    partitions_.erase(id);
   }
   for (const internal::v1::GroupPartitionRow& row : change.partitions()) {
-    const Result<PartitionId> id = IdOf(row.key());
-    if (!id.ok()) return id.status();
-    Partition& partition = partitions_[*id];
+    FLOTILLA_ASSIGN_OR_RETURN(const PartitionId id, IdOf(row.key()));
+    Partition& partition = partitions_[id];
     partition.holder = row.holder();
     partition.revoked = row.revoked();
     partition.next = row.has_next_offset() ? std::optional(Offset{row.next_offset()}) : std::nullopt;

@@ -138,8 +138,7 @@ void Revoke(Store& store, const ClaimRow& claim) {
 
 Result<int64_t> Enqueue(Store& store, const AcquireRequest& request) {
   const v1::LockRequest& lock = request.lock();
-  const Result<Shared<SessionRow>> session = FindLiveSession(store, {.path = lock.name(), .id = lock.session()});
-  if (!session.ok()) return session.status();
+  FLOTILLA_ASSIGN_OR_RETURN(const Shared<SessionRow> session, FindLiveSession(store, {.path = lock.name(), .id = lock.session()}));
   if (store.IsCallFinished(request.call())) return GivenUp(lock.name());
   const Queue& queue = store.rows().QueueOf(lock.name());
   if (const int32_t permits = queue.empty() ? lock.permits() : queue.begin()->second->permits(); permits != lock.permits()) {
@@ -153,7 +152,7 @@ Result<int64_t> Enqueue(Store& store, const AcquireRequest& request) {
   claim.set_place(store.revision() + 1);
   claim.set_session(lock.session());
   claim.set_claim(lock.claim());
-  claim.set_owner(lock.owner().empty() ? (*session)->owner() : lock.owner());
+  claim.set_owner(lock.owner().empty() ? session->owner() : lock.owner());
   claim.set_mode(ModeOf(lock));
   claim.set_permits(lock.permits());
   claim.set_value(request.value());

@@ -69,11 +69,10 @@ Result<v1::OpenSessionResponse> OpenSession(Store& store, const v1::OpenSessionR
 }
 
 Result<v1::KeepAliveResponse> KeepAlive(Store& store, const v1::KeepAliveRequest& request) {
-  const Result<Shared<SessionRow>> session = FindLiveSession(store, {.path = request.path(), .id = request.session()});
-  if (!session.ok()) return session.status();
-  Renew(store, **session);
+  FLOTILLA_ASSIGN_OR_RETURN(const Shared<SessionRow> session, FindLiveSession(store, {.path = request.path(), .id = request.session()}));
+  Renew(store, *session);
   v1::KeepAliveResponse response;
-  response.set_ttl_ms((*session)->ttl_ms());
+  response.set_ttl_ms(session->ttl_ms());
   return response;
 }
 

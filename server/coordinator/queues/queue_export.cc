@@ -72,13 +72,12 @@ Result<Source> ResolveSource(const v1::QueueSourceState& state, const PartitionR
   const auto partition = static_cast<uint32_t>(state.partition());
   const Result<ImportedPartition> origin = resolve(state.topic(), redriven ? 0 : partition);
   if (!origin.ok()) return origin.status();
-  const Result<ImportedPartition> log = redriven ? resolve(state.dead_letter_topic(), partition) : origin;
-  if (!log.ok()) return log.status();
-  return Source{.key = {.topic = origin->topic, .dead_letter_topic = redriven ? log->topic : Uuid(), .partition = partition},
+  FLOTILLA_ASSIGN_OR_RETURN(const ImportedPartition log, redriven ? resolve(state.dead_letter_topic(), partition) : origin);
+  return Source{.key = {.topic = origin->topic, .dead_letter_topic = redriven ? log.topic : Uuid(), .partition = partition},
                 .next = Offset{static_cast<uint64_t>(state.next_offset())},
                 .redriven_end = Offset{static_cast<uint64_t>(state.redriven_end_offset())},
                 .written_end = Offset{static_cast<uint64_t>(state.written_end_offset())},
-                .recovery = log->recovery};
+                .recovery = log.recovery};
 }
 
 Status CheckImportedJobs(const v1::QueueState& state) {
@@ -105,16 +104,14 @@ Result<ImportPlan> PlanImport(const v1::QueueState& state, const PartitionResolv
   ImportPlan plan;
   std::set<SourceKey> keys;
   for (const v1::QueueSourceState& each : state.sources()) {
-    const Result<Source> source = ResolveSource(each, resolve);
-    if (!source.ok()) return source.status();
-    if (!keys.insert(source->key).second) return InvalidQueueState("it has a partition twice");
-    plan.sources.push_back(*source);
-    plan.topics.try_emplace(source->key.topic);
+    FLOTILLA_ASSIGN_OR_RETURN(const Source source, ResolveSource(each, resolve));
+    if (!keys.insert(source.key).second) return InvalidQueueState("it has a partition twice");
+    plan.sources.push_back(source);
+    plan.topics.try_emplace(source.key.topic);
   }
   for (const v1::QueueTopic& each : state.topics()) {
-    const Result<ImportedPartition> first = resolve(each.topic(), 0);
-    if (!first.ok()) return first.status();
-    plan.topics[first->topic] = ImportedCounters(each.counts());
+    FLOTILLA_ASSIGN_OR_RETURN(const ImportedPartition first, resolve(each.topic(), 0));
+    plan.topics[first.topic] = ImportedCounters(each.counts());
   }
   return plan;
 }
@@ -178,23 +175,21 @@ Status Import(const v1::QueueState& state, const PartitionResolver& resolve, Que
   FLOTILLA_RETURN_IF_ERROR(CheckQueueName(state.queue()));
   FLOTILLA_RETURN_IF_ERROR(CheckSettings(state.settings()));
   FLOTILLA_RETURN_IF_ERROR(CheckImportedJobs(state));
-  const Result<ImportPlan> plan = PlanImport(state, resolve);
-  if (!plan.ok()) return plan.status();
+  FLOTILLA_ASSIGN_OR_RETURN(const ImportPlan plan, PlanImport(state, resolve));
   Queue* const existing = table.Find(state.queue());
-  FLOTILLA_RETURN_IF_ERROR(CheckImportFits(state, *plan, existing));
-  const Result<Queue*> target = existing != nullptr ? Result<Queue*>(existing) : table.Create(state.queue(), state.settings());
-  if (!target.ok()) return target.status();
+  FLOTILLA_RETURN_IF_ERROR(CheckImportFits(state, plan, existing));
+  FLOTILLA_ASSIGN_OR_RETURN(Queue * target, existing != nullptr ? Result<Queue*>(existing) : table.Create(state.queue(), state.settings()));
 
-  Queue& queue = **target;
+  Queue& queue = *target;
   queue.RestoreSettings(state.settings());
   for (const std::string& text : state.subscription()) CHECK(queue.Subscribe(text).ok());
-  for (const auto& [topic, counters] : plan->topics) {
+  for (const auto& [topic, counters] : plan.topics) {
     queue.RemoveTopic(topic);
     queue.RestoreCounters(topic, counters);
   }
   std::vector<SourceId> ids;
-  ids.reserve(plan->sources.size());
-  for (const Source& source : plan->sources) ids.push_back(*queue.AddSource(source));
+  ids.reserve(plan.sources.size());
+  for (const Source& source : plan.sources) ids.push_back(*queue.AddSource(source));
   for (const v1::QueueJobState& job : state.jobs()) queue.Restore(ImportedJob(job, ids[static_cast<size_t>(job.source())]));
   return {};
 }

@@ -269,12 +269,11 @@ Status TransactionTable::Enlist(TransactionId id, const Participant& participant
 }
 
 Status TransactionTable::End(const v1::EndRequest& request, Now now) {
-  const Result<Transaction> transaction =
-      Lookup(request.transactional_id(), TransactionId{static_cast<uint64_t>(request.transaction_id())});
-  if (!transaction.ok()) return transaction.status();
-  if (transaction->single_call()) return UsedWith(request.transactional_id(), "Commit");
-  if (!transaction->open()) return transaction->committed() == request.commit() ? Status() : TransactionEnded(*transaction);
-  store_.Write(Decision(*transaction, request.commit() ? kNotAborted : v1::ABORT_REASON_REQUESTED, now));
+  FLOTILLA_ASSIGN_OR_RETURN(const Transaction transaction,
+                            Lookup(request.transactional_id(), TransactionId{static_cast<uint64_t>(request.transaction_id())}));
+  if (transaction.single_call()) return UsedWith(request.transactional_id(), "Commit");
+  if (!transaction.open()) return transaction.committed() == request.commit() ? Status() : TransactionEnded(transaction);
+  store_.Write(Decision(transaction, request.commit() ? kNotAborted : v1::ABORT_REASON_REQUESTED, now));
   return {};
 }
 

@@ -48,9 +48,8 @@ Result<FetchBudget::Left> FetchBudget::Fill(size_t bytes_max, broker::FetchedPar
                 .refused = {}};
   auto next = batches.begin();
   for (; next != batches.end(); ++next) {
-    const Result<bool> whole = Take(*next, &cursor);
-    if (!whole.ok()) return whole.status();
-    if (!*whole) break;
+    FLOTILLA_ASSIGN_OR_RETURN(const bool whole, Take(*next, &cursor));
+    if (!whole) break;
   }
   if (next == batches.end()) return Left{};
   fetched->next_offset = cursor.at;

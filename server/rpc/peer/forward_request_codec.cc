@@ -384,16 +384,15 @@ const char* const kRequestName = "forwarded call";
 Result<ForwardAppend> Prepare(IncomingAppend append) {
   FLOTILLA_RETURN_IF_ERROR(append.refusal);
   FLOTILLA_RETURN_IF_ERROR(append.batch.refusal);
-  const Result<Codec> codec = append.batch.codec == 0 ? Codec::kNone : partition::CodecOf(append.batch.codec);
-  if (!codec.ok()) return codec.status();
-  append.batch.claims.codec = *codec;
+  FLOTILLA_ASSIGN_OR_RETURN(const Codec codec, append.batch.codec == 0 ? Codec::kNone : partition::CodecOf(append.batch.codec));
+  append.batch.claims.codec = codec;
   const bool without_batch = append.copy && !append.batch.records;
   if (!append.batch.records) append.batch.records.emplace(0);
-  Result<partition::PreparedBatch> batch =
-      without_batch ? partition::EmptyBatch() : partition::PrepareBatch(*std::move(append.batch.records), append.batch.claims);
-  if (!batch.ok()) return batch.status();
-  batch->kafka_size_bytes = append.batch.kafka_size_bytes;
-  return ForwardAppend{.batch = *std::move(batch),
+  FLOTILLA_ASSIGN_OR_RETURN(
+      partition::PreparedBatch batch,
+      without_batch ? partition::EmptyBatch() : partition::PrepareBatch(*std::move(append.batch.records), append.batch.claims));
+  batch.kafka_size_bytes = append.batch.kafka_size_bytes;
+  return ForwardAppend{.batch = std::move(batch),
                        .producer = append.batch.producer,
                        .after = append.after,
                        .link = append.link,

@@ -99,7 +99,6 @@ class Connections {
   uint64_t Open(Place client, Machine& machine, std::string_view method, const std::string& request, ByteListener& listener);
   void Close(uint64_t stream);
   bool IsOpen(uint64_t stream) const { return streams_.contains(stream); }
-  size_t open_streams() const { return streams_.size(); }
 
   // Its process is gone.
   void OnDown(Machine& machine);

@@ -348,22 +348,21 @@ class Simulation {
 
 }  // namespace
 
-RunResult RunSeed(uint64_t seed, const RunOptions& options) {
+SeedReport RunSeed(uint64_t seed, const RunOptions& options) {
   const Swarm swarm = MakeSwarm(seed);
   auto simulation = std::make_unique<Simulation>(swarm, options);
   World& world = simulation->world();
   g_under_way = &world;
   world.trace().Story(NodeId{}, "seed ", seed, ": ", swarm.Describe());
   simulation->Run();
-  RunResult result{.seed = seed,
-                   .failure = world.verdict().first(),
-                   .trace_hash = world.trace().hash(),
-                   .events = world.events().executed(),
-                   .virtual_time = world.now(),
-                   .tally = world.tally(),
-                   .parts = world.parts().taken(),
-                   .hurt_for = world.swarm().hurt_for};
-  if (!result.ok() && options.out != nullptr && options.mode == Trace::Mode::kKeepLast) world.trace().PrintLast(*options.out);
+  SeedReport result{.failure = world.verdict().first(),
+                    .trace_hash = world.trace().hash(),
+                    .events = world.events().executed(),
+                    .virtual_time = world.now(),
+                    .tally = world.tally(),
+                    .parts = world.parts().taken(),
+                    .hurt_for = world.swarm().hurt_for};
+  if (!result.failure.empty() && options.out != nullptr && options.mode == Trace::Mode::kKeepLast) world.trace().PrintLast(*options.out);
   g_under_way = nullptr;
   return result;
 }

@@ -3,13 +3,11 @@
 
 #include <glog/logging.h>
 #include <gmock/gmock.h>
-#include <sys/wait.h>
-#include <unistd.h>
 
-#include <memory>
 #include <sstream>
 #include <string>
-#include <vector>
+
+#include "tests/sim/another_process.h"
 
 namespace flotilla::sim::broker {
 namespace {
@@ -17,44 +15,24 @@ namespace {
 // Failures of disks are what the runs are made of.
 const int kQuiet = FLAGS_minloglevel = google::GLOG_FATAL;
 
-// The hash as another process computes it, with memory laid out differently.
-uint64_t HashInAnotherProcess(uint64_t seed) {
-  int pipe_ends[2];
-  EXPECT_EQ(pipe(pipe_ends), 0);
-  const pid_t process = fork();
-  if (process == 0) {
-    std::vector<std::unique_ptr<std::string>> elsewhere;
-    for (size_t i = 1; i < 1000; ++i) elsewhere.push_back(std::make_unique<std::string>(i * 7 % 300, 'x'));
-    for (size_t i = 0; i < elsewhere.size(); i += 2) elsewhere[i].reset();
-    const uint64_t hash = RunSeed(seed, {}).trace_hash;
-    _exit(write(pipe_ends[1], &hash, sizeof(hash)) == sizeof(hash) ? 0 : 1);
-  }
-  close(pipe_ends[1]);
-  uint64_t hash = 0;
-  EXPECT_EQ(read(pipe_ends[0], &hash, sizeof(hash)), static_cast<ssize_t>(sizeof(hash)));
-  close(pipe_ends[0]);
-  waitpid(process, nullptr, 0);
-  return hash;
-}
-
 // A test for each seed: with a sanitizer all of them take longer than a test may.
 std::string NameOf(const testing::TestParamInfo<uint64_t>& seed) { return std::to_string(seed.param); }
 
 class SameSeedTest : public testing::TestWithParam<uint64_t> {};
 TEST_P(SameSeedTest, IsTheSameRun) {
-  const RunResult first = RunSeed(GetParam(), {});
-  const RunResult second = RunSeed(GetParam(), {});
+  const SeedReport first = RunSeed(GetParam(), {});
+  const SeedReport second = RunSeed(GetParam(), {});
   EXPECT_EQ(first.trace_hash, second.trace_hash);
   EXPECT_EQ(first.events, second.events);
   EXPECT_EQ(first.tally.Encode(), second.tally.Encode());
-  EXPECT_EQ(first.trace_hash, HashInAnotherProcess(GetParam()));
+  EXPECT_EQ(first.trace_hash, HashInAnotherProcess([&] { return RunSeed(GetParam(), {}).trace_hash; }));
 }
 INSTANTIATE_TEST_SUITE_P(BrokerSimulation, SameSeedTest, testing::Range<uint64_t>(1, 9), NameOf);
 INSTANTIATE_TEST_SUITE_P(WorkQueue, SameSeedTest, testing::Values<uint64_t>(90'000'001), NameOf);
 
 TEST(BrokerSimulationTest, WritingTheTraceChangesNothing) {
   std::ostringstream text;
-  const RunResult traced = RunSeed(3, {.mode = Trace::Mode::kPrintAll, .out = &text});
+  const SeedReport traced = RunSeed(3, {.mode = Trace::Mode::kPrintAll, .out = &text});
   EXPECT_EQ(traced.trace_hash, RunSeed(3, {}).trace_hash);
   EXPECT_THAT(text.str(), ::testing::HasSubstr("the cluster heals"));
 }

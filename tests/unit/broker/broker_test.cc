@@ -41,7 +41,7 @@ class LoneBrokerTest : public testing::Test {
     CHECK(broker_->Start().ok());
   }
 
-  SteppedClock clock_;
+  ManualClock clock_;
   RememberedFile file_;
   ScriptedNetwork network_;
   raft::ManualExecutor executor_;

@@ -86,7 +86,7 @@ class MovedNodeTest : public testing::Test {
   }
 
   metadata::Scene scene_;
-  SteppedClock clock_;
+  ManualClock clock_;
   RememberedFile file_;
   ScriptedNetwork network_;
   raft::ManualExecutor executor_;

@@ -9,6 +9,7 @@
 
 #include "server/broker/disk/disk_watch.h"
 #include "storage/memory/memory_store.h"
+#include "tests/support/manual_clock.h"
 
 namespace flotilla::broker {
 namespace {
@@ -174,13 +175,6 @@ TEST_F(DiskFitnessTest, ADiskThatNobodyMeasuredIsNotFull) {
 
 // --- The watch, over a store whose syncs take as long as its owner says
 
-class WatchClock final : public Clock {
- public:
-  MonotonicTime Now() const override { return now; }
-  int64_t WallMillis() const override { return 0; }
-  MonotonicTime now{seconds(1)};
-};
-
 class IgnoreSink final : public storage::WriteSink {
  public:
   void OnWritten(std::span<const storage::WriteDone>) override {}
@@ -217,7 +211,7 @@ class DiskWatchTest : public ::testing::Test {
     }
   }
 
-  WatchClock clock_;
+  ManualClock clock_;
   IgnoreSink sink_;
   storage::MemoryDisk disk_;
   std::unique_ptr<storage::MemoryStore> store_;

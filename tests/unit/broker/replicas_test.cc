@@ -11,6 +11,7 @@
 
 #include "tests/raft_node/host_cluster.h"
 #include "tests/support/entry_maker.h"
+#include "tests/support/manual_clock.h"
 #include "tests/unit/metadata/scene.h"
 
 namespace flotilla::broker {
@@ -25,12 +26,6 @@ constexpr GroupId kPartition{1};
 class NoNetwork final : public raft::Transport {
  public:
   void Send(raft::Channel, raft::PeerMessage) override {}
-};
-
-class StoppedClock final : public Clock {
- public:
-  MonotonicTime Now() const override { return MonotonicTime{std::chrono::hours(1)}; }
-  int64_t WallMillis() const override { return 1'700'000'000'000; }
 };
 
 // Node 1, by itself: nobody answers its messages, so that it leads what it is alone in.
@@ -171,7 +166,7 @@ class ReplicasTest : public testing::Test {
 
   metadata::Scene scene_;
   storage::MemoryDisk disk_;
-  StoppedClock clock_;
+  ManualClock clock_;
   TickClock time_{clock_, std::chrono::milliseconds(50)};
   NoNetwork network_;
   raft::ManualExecutor executor_;

@@ -204,7 +204,7 @@ class RoutingTest : public testing::Test, private raft::GroupSink {
   void BreakConnection() { FailLast(Status(Reason::kOutcomeUnknown, "the connection broke")); }
 
   static constexpr uint64_t kTicket = 1;
-  SteppedClock clock_;
+  ManualClock clock_;
   TickClock time_{clock_, milliseconds(50)};
   raft::ManualExecutor executor_;
   raft::ManualExecutor readers_;

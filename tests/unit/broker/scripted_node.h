@@ -8,15 +8,9 @@
 #include "server/broker/node_file.h"
 #include "server/broker/peer_network.h"
 #include "storage/base/clock.h"
+#include "tests/support/manual_clock.h"
 
 namespace flotilla::broker {
-
-class SteppedClock final : public Clock {
- public:
-  MonotonicTime now{std::chrono::hours(1)};
-  MonotonicTime Now() const override { return now; }
-  int64_t WallMillis() const override { return 1'700'000'000'000; }
-};
 
 class RememberedFile final : public NodeFile {
  public:

@@ -74,7 +74,7 @@ class SingleNodeTest : public testing::Test {
     return **pending;
   }
 
-  SteppedClock clock_;
+  ManualClock clock_;
   RememberedFile file_;
   ScriptedNetwork network_;
   raft::ManualExecutor executor_;

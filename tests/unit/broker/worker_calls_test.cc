@@ -465,7 +465,7 @@ TEST_F(WorkerCallsTest, AQueueIsCreatedOnceAndKeepsItsOrder) {
 }
 
 TEST(RecordCacheTest, ItKeepsTheNewestRangeAndEvictsTheLeastRecentlyUsed) {
-  const SteppedClock clock;
+  const ManualClock clock;
   const TickClock time(clock, std::chrono::milliseconds(50));
   RecordCache cache(time, 100);
   const auto insert = [&cache](uint64_t first, uint64_t end, size_t bytes) {

@@ -6,6 +6,7 @@
 
 #include <chrono>
 
+#include "tests/support/manual_clock.h"
 #include "tests/unit/client_rpc/fake_port.h"
 
 namespace flotilla::rpc::client {
@@ -18,13 +19,6 @@ using ::testing::IsEmpty;
 
 constexpr uint64_t kKiB = 1024;
 constexpr uint64_t kMiB = 1024 * kKiB;
-
-class StoppedClock final : public Clock {
- public:
-  MonotonicTime Now() const override { return now; }
-  int64_t WallMillis() const override { return 0; }
-  MonotonicTime now{seconds(1000)};
-};
 
 class IncompleteRequestsTest : public ::testing::Test {
  protected:
@@ -52,7 +46,7 @@ class IncompleteRequestsTest : public ::testing::Test {
   }
 
   FakePort port_;
-  StoppedClock clock_;
+  ManualClock clock_;
   Connections connections_{{.calls_left_max = 1000,
                             .empty_calls_max = 1000,
                             .flood_empty_calls = 1000,

@@ -7,6 +7,8 @@
 #include "server/metadata/metadata_controller.h"
 #include "server/metadata/partition_plan.h"
 #include "storage/memory/memory_store.h"
+#include "tests/support/manual_clock.h"
+#include "tests/support/manual_executor.h"
 #include "tests/unit/metadata/scene.h"
 
 namespace flotilla::metadata {
@@ -15,35 +17,11 @@ namespace {
 using ::testing::Each;
 using ::testing::SizeIs;
 
-class StillClock final : public Clock {
- public:
-  MonotonicTime Now() const override { return {}; }
-  int64_t WallMillis() const override { return 1'700'000'000'000; }
-};
-
-// Work that waits until the scene runs it.
-class ManualExecutor final : public raft::Executor {
- public:
-  void Post(std::function<void()> work) override { work_.push_back(std::move(work)); }
-  bool RunAll() {
-    const bool any = !work_.empty();
-    while (!work_.empty()) {
-      const std::function<void()> work = std::move(work_.front());
-      work_.pop_front();
-      work();
-    }
-    return any;
-  }
-
- private:
-  std::deque<std::function<void()>> work_;
-};
-
 struct ClusterNode {
   storage::MemoryDisk disk;
   std::unique_ptr<storage::MemoryStore> store;
-  ManualExecutor executor;
-  ManualExecutor readers;
+  raft::ManualExecutor executor;
+  raft::ManualExecutor readers;
   std::unique_ptr<MetadataMachine> machine;
   std::unique_ptr<raft::RaftHost> host;
   std::unique_ptr<HostMetadataLog> log;
@@ -189,7 +167,7 @@ class ClusterTest : public ::testing::Test, private raft::Transport, private raf
   }
   const Image& image(uint64_t id) { return *nodes_[id].machine->image(); }
 
-  StillClock clock_;
+  ManualClock clock_;
   std::map<uint64_t, ClusterNode> nodes_;
   std::deque<raft::PeerMessage> network_;
   std::set<uint64_t> cut_;

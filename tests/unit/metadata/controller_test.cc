@@ -4,6 +4,7 @@
 #include "server/metadata/image_codec.h"
 #include "server/metadata/metadata_controller.h"
 #include "server/metadata/recovery.h"
+#include "tests/support/manual_clock.h"
 #include "tests/unit/metadata/scene.h"
 
 namespace flotilla::metadata {
@@ -12,13 +13,6 @@ namespace {
 using ::testing::HasSubstr;
 using ::testing::IsEmpty;
 using ::testing::SizeIs;
-
-class FixedClock final : public Clock {
- public:
-  int64_t now_ms = 1'700'000'000'000;
-  MonotonicTime Now() const override { return {}; }
-  int64_t WallMillis() const override { return now_ms; }
-};
 
 // What was proposed and asked, until the scene decides what becomes of it.
 class ScriptedLog final : public MetadataLog {
@@ -144,7 +138,7 @@ class ControllerTest : public ::testing::Test, private AnswerSink {
   bool Unfit(uint64_t node) { return machine_.image()->FindNode(NodeId{node})->unfit_to_lead; }
   bool Alive(uint64_t node) { return machine_.image()->FindNode(NodeId{node})->alive; }
 
-  FixedClock clock_;
+  ManualClock clock_;
   ScriptedLog log_;
   MetadataMachine machine_{kSupportedFeatures};
   MetadataController controller_{
@@ -644,7 +638,7 @@ TEST_F(FollowingTest, ANewReplicaThatSaysItIsDamagedIsBuiltAnew) {
   ASSERT_TRUE(report().ok());
   Ticks(20, {4});
   EXPECT_EQ(orders(0).WantedOn(NodeId{4}), damaged);  // the clock stands still: it moves since a moment
-  clock_.now_ms += 10'000;
+  clock_.wall_ms += 10'000;
   ASSERT_TRUE(report().ok());
   Ticks(20, {4});
   EXPECT_EQ(orders(0).WantedOn(NodeId{4}).incarnation, damaged.incarnation + 1);

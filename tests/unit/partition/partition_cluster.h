@@ -20,6 +20,8 @@
 #include "raft/node/raft_host.h"
 #include "server/partition/partition.h"
 #include "storage/memory/memory_store.h"
+#include "tests/support/manual_clock.h"
+#include "tests/support/manual_executor.h"
 #include "tests/unit/partition/records.h"
 
 namespace flotilla::partition {
@@ -27,30 +29,7 @@ namespace flotilla::partition {
 inline constexpr GroupId kGroup{7};
 inline constexpr int64_t kStartMillis = 1'700'000'000'000;
 
-// Work that waits until the scene runs it.
-class ManualExecutor final : public raft::Executor {
- public:
-  void Post(std::function<void()> work) override { work_.push_back(std::move(work)); }
-  bool RunOne() {
-    if (work_.empty()) return false;
-    const std::function<void()> work = std::move(work_.front());
-    work_.pop_front();
-    work();
-    return true;
-  }
-  void Drop() { work_.clear(); }
-
- private:
-  std::deque<std::function<void()>> work_;
-};
-
-class ManualClock final : public Clock {
- public:
-  int64_t wall_ms = kStartMillis;
-  MonotonicTime now;
-  MonotonicTime Now() const override { return now; }
-  int64_t WallMillis() const override { return wall_ms; }
-};
+using raft::ManualExecutor;
 
 class ManualWitness final : public ClockWitness {
  public:
