@@ -4,7 +4,7 @@
 #   deploy/image.sh                              # makes the package, and writes build/packages/flotilla_VERSION_ARCH.image.tar.gz
 #   deploy/image.sh --package FILE --output DIR  # from a package that was made on this release of Debian
 #
-# The image holds the three programs, a shell, and this machine's copies of the libraries that they load.
+# The image holds the three programs, a shell with the tools of the Helm chart's scripts, and this machine's copies of their libraries.
 set -euo pipefail
 umask 022
 ROOT=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
@@ -46,12 +46,13 @@ add_from_machine() {
 }
 
 make_tree() {
-  local loaded libraries
+  local loaded libraries tool tools=(/bin/sh /usr/bin/{cat,curl,jq,mkdir,sleep})
+  for tool in "${tools[@]}"; do [ -x "$tool" ] || fail "$tool is missing; install the packages curl and jq"; done
   dpkg-deb --extract "$package" "$tree"
-  loaded=$(LC_ALL=C ldd "$tree"/usr/bin/{flotillad,flotilla,flotilla-gateway} /bin/sh 2>&1)
+  loaded=$(LC_ALL=C ldd "$tree"/usr/bin/{flotillad,flotilla,flotilla-gateway} "${tools[@]}" 2>&1)
   if grep 'not found' <<<"$loaded" >&2; then fail "this machine lacks the libraries above; run this where the package was made"; fi
   mapfile -t libraries < <(sed -n 's|.*[[:space:]]\(/[^ ]*\) (0x.*|\1|p' <<<"$loaded" | sort -u)
-  add_from_machine /bin/sh "${libraries[@]}"
+  add_from_machine "${tools[@]}" "${libraries[@]}"
   # For backups to S3. The machine's own bundle is not used, because it may have private authorities.
   [ -d /usr/share/ca-certificates/mozilla ] || fail "install the package ca-certificates"
   install -d "$tree/etc/ssl/certs"

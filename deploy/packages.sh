@@ -25,7 +25,7 @@ readonly SANITIZER_PACKAGES=(libclang-rt-22-dev llvm-22) # llvm-22: names instea
 readonly CLIENT_TEST_PACKAGES=(python3-pip python3-setuptools python3-wheel python3-venv)
 
 # shellcheck disable=SC2034
-readonly PACKAGING_PACKAGES=(debhelper dpkg-dev lintian ca-certificates)
+readonly PACKAGING_PACKAGES=(debhelper dpkg-dev lintian ca-certificates curl jq)
 # What checks of deploy/ use; those that miss one are skipped. promtool is left out: its package would start a server.
 # shellcheck disable=SC2034
 readonly DEPLOY_CHECK_PACKAGES=(systemd shellcheck)

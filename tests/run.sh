@@ -20,6 +20,7 @@ usage: tests/run.sh [--label SET] [--jobs N] [--seed N] [--slice N]
                   torture  real nodes, killed, frozen, cut off and filled up for 20 minutes (links and disks only as root)
                   abuse    real nodes and clients that want too much, take too long, or mean harm
                   deploy   three machines with systemd, as containers: the package, power cuts, full disks (root)
+                  kubernetes  the Helm chart on real pods, where Kubernetes and Helm are installed (root)
                   fuzz     every fuzzer for 30 seconds
                   lint     every linter, also clang-tidy and those of the client packages (needs their tools and registries)
                   mutants  break the code on purpose; a test must notice
@@ -36,7 +37,7 @@ With CI in the environment, warnings are errors and a missing linter or tool of 
 TXT
 }
 
-readonly SETS=(unit asan tsan scenes sim crash clients kafka torture abuse deploy fuzz lint mutants bench)
+readonly SETS=(unit asan tsan scenes sim crash clients kafka torture abuse deploy kubernetes fuzz lint mutants bench)
 readonly SLICES=10 SEED_MAX=9000000 # the broker simulator has another workload every ten million seeds
 
 say() { printf '==> %s\n' "$*"; }
@@ -129,6 +130,7 @@ install_for_set() {
     clients) more=("${CLIENT_TEST_PACKAGES[@]}" "${LINT_PACKAGES[@]}") ;;
     kafka) more=("${CLIENT_TEST_PACKAGES[@]}") ;;
     deploy) more=("${DEPLOY_TEST_PACKAGES[@]}" "${PACKAGING_PACKAGES[@]}") ;;
+    kubernetes) more=("${PACKAGING_PACKAGES[@]}" iproute2 openssl python3-cryptography python3-yaml) ;;
     asan | tsan) more=("${DEPLOY_CHECK_PACKAGES[@]}" "${SANITIZER_PACKAGES[@]}") ;;
     fuzz) more=("${SANITIZER_PACKAGES[@]}") ;;
   esac
@@ -147,7 +149,7 @@ run_set() {
       if setarch -R true 2>/dev/null; then personality=(setarch -R); fi
       ctest_set tsan tsan
       ;;
-    scenes | sim | crash | clients | kafka | torture | abuse | deploy | ci) ctest_set release "$1" ;;
+    scenes | sim | crash | clients | kafka | torture | abuse | deploy | kubernetes | ci) ctest_set release "$1" ;;
     lint) ctest_set release lint --target flotilla_python_stubs ;;
     fuzz) ctest_set fuzz fuzz ;;
     mutants) script_set tests/mutants/run.sh ;;
@@ -187,7 +189,7 @@ run_slice() {
     6) count_set tsan ;;
     7) count_set scenes --tests-information 2,,2 ;;
     8) count_set kafka ;;
-    9) count_set abuse; count_set deploy ;;
+    9) count_set abuse; count_set deploy; if command -v helm >/dev/null; then count_set kubernetes; fi ;;
     10) mapfile -t mutants < <(some_mutants 8); count_set fuzz; count_set mutants "${mutants[@]}" ;;
   esac
 }

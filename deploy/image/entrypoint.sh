@@ -1,9 +1,9 @@
 #!/bin/sh
-# Starts flotillad with the container's arguments, or flotilla-gateway if that is the first argument.
+# Starts flotillad with the container's arguments, or flotilla or flotilla-gateway if that is the first argument.
 #
 # A published port does not reach the container's loopback, so --dev listens on all its addresses, in plain text. A node that starts
 # with --config gets none of these settings.
-if [ "$1" = flotilla-gateway ]; then exec "$@"; fi
+case $1 in flotilla | flotilla-gateway) exec "$@" ;; esac
 for argument in "$@"; do
   if [ "$argument" = --dev ]; then
     export FLOTILLA_LISTEN__CLIENT="${FLOTILLA_LISTEN__CLIENT:-0.0.0.0:9650}"

@@ -301,7 +301,8 @@ def metrics_table(metrics: dict[str, Metric]) -> str:
 def metrics_page(node: Node, gateway: str) -> str:
     return page(
         "Metrics",
-        paragraph("Each node serves `/metrics` for Prometheus, `/healthz` and `/readyz` at `listen.http`. `/usr/share/flotilla` has a "
+        paragraph("Each node serves `/metrics` for Prometheus, `/healthz`, `/readyz` and `/readyz/caught-up` at `listen.http`. "
+                  "`/usr/share/flotilla` has a "
                   "scrape configuration, [alerts](runbook.md) and a Grafana dashboard."),
         paragraph("A partition is reported by its leader. A consumer group is reported by its coordinator, which measures the lag every "
                   "10 seconds. So is a queue; a node reports at most 250 queues, first those that are full or blocked, and then those "

@@ -143,9 +143,10 @@ class ImageTest(unittest.TestCase):
         self.assertIn("from kcat", self.flotilla(container, "consume", "hello", "--until-end"))
         self.assertEqual(self.stop(container), 0)
 
-    def test_the_first_argument_selects_the_gateway(self):
-        printed, _ = self.start("flotilla-gateway", "--version").communicate(timeout=PATIENCE_S)
-        self.assertRegex(printed, r"^flotilla-gateway \d")
+    def test_the_first_argument_selects_the_gateway_or_the_cli(self):
+        for program in ("flotilla-gateway", "flotilla"):
+            printed, _ = self.start(program, "--version").communicate(timeout=PATIENCE_S)
+            self.assertRegex(printed, rf"^{program} \d")
 
     def test_a_configuration_file_does_not_become_insecure(self):
         (self.root / "tmp/open.yaml").write_text("cluster: {name: a, bootstrap: single}\nlisten: {client: 0.0.0.0:9650}\n")

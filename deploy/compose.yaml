@@ -1,0 +1,70 @@
+# Three nodes, a gateway and the console, for development. deploy/image.sh makes the image.
+#
+#   docker compose -f deploy/compose.yaml up --detach
+#   docker compose -f deploy/compose.yaml exec node1 flotilla cluster health
+#
+# There is neither TLS nor a permission check, so the ports are published on loopback only.
+name: flotilla
+
+x-node: &node
+  image: ${FLOTILLA_IMAGE:-flotilla:latest}
+  command: [--config, /dev/null]
+  read_only: true
+  restart: unless-stopped
+  stop_grace_period: 30s
+  healthcheck:
+    test: [CMD, curl, --silent, --fail, "http://127.0.0.1:9652/readyz/caught-up"]
+    interval: 5s
+    start_period: 1m
+  environment:
+    FLOTILLA_CLUSTER__NAME: compose
+    FLOTILLA_CLUSTER__SEEDS: node1:9651,node2:9651,node3:9651
+    FLOTILLA_LISTEN__CLIENT: 0.0.0.0:9650
+    FLOTILLA_LISTEN__PEER: 0.0.0.0:9651
+    FLOTILLA_TLS__INSECURE: "true"
+
+services:
+  node1:
+    <<: *node
+    hostname: node1
+    volumes: ["node1:/var/lib/flotilla"]
+    ports: ["127.0.0.1:9650:9650"]
+  node2:
+    <<: *node
+    hostname: node2
+    volumes: ["node2:/var/lib/flotilla"]
+  node3:
+    <<: *node
+    hostname: node3
+    volumes: ["node3:/var/lib/flotilla"]
+
+  init:
+    image: ${FLOTILLA_IMAGE:-flotilla:latest}
+    entrypoint: [sh, -ec]
+    command: ["flotilla cluster init --if-needed; flotilla cluster config --set replace_wiped_nodes=true"]
+    environment:
+      FLOTILLA_BROKERS: node1,node2,node3
+    restart: on-failure
+    depends_on: [node1, node2, node3]
+
+  gateway:
+    image: ${FLOTILLA_IMAGE:-flotilla:latest}
+    # For Kafka clients in other containers, set FLOTILLA_KAFKA_HOST=gateway.
+    command:
+      - flotilla-gateway
+      - --brokers=node1:9650,node2:9650,node3:9650
+      - --kafka=0.0.0.0:9092
+      - --advertise=${FLOTILLA_KAFKA_HOST:-127.0.0.1}:9092
+      - --http=0.0.0.0:9653
+      - --set=http.hosts=gateway
+      - --insecure
+    read_only: true
+    restart: unless-stopped
+    ports: ["127.0.0.1:9092:9092", "127.0.0.1:9653:9653"]
+    depends_on:
+      init: {condition: service_completed_successfully}
+
+volumes:
+  node1:
+  node2:
+  node3:

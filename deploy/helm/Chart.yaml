@@ -1,0 +1,7 @@
+apiVersion: v2
+name: flotilla
+description: A message broker with built-in Raft, for Kafka, gRPC and HTTP clients
+type: application
+version: 0.1.0
+appVersion: 0.1.0
+kubeVersion: ">=1.25.0-0"

@@ -1,0 +1,88 @@
+#!/bin/sh
+# Creates the missing certificates, initializes the cluster, and turns permissions on. Every step can be repeated.
+set -eu
+umask 077
+# shellcheck source=deploy/helm/files/api.sh
+. /etc/flotilla/api.sh
+
+PLAN=/etc/flotilla/init.json
+SECRETS=/api/v1/namespaces/$NAMESPACE/secrets
+plan() { jq -r "$1" $PLAN; }
+
+# unpack KEY FILE: from the Secret that was read last.
+unpack() { jq -je --arg key "$1" '.data[$key] // error("the Secret has no \($key)") | @base64d' /tmp/response >"$2"; }
+
+# store SECRET FILES HOSTS: FILES.crt and FILES.key are in /tmp/ca.
+store() {
+  jq -n --arg name "$1" --arg hosts "$3" --rawfile ca /tmp/ca/ca.crt --rawfile crt "/tmp/ca/$2.crt" --rawfile key "/tmp/ca/$2.key" \
+    --slurpfile plan $PLAN '{apiVersion: "v1", kind: "Secret", type: "kubernetes.io/tls",
+      metadata: {name: $name, labels: $plan[0].labels, annotations: {"flotilla/hosts": $hosts}},
+      data: {"ca.crt": ($ca | @base64), "tls.crt": ($crt | @base64), "tls.key": ($key | @base64)}}' >/tmp/request
+  api "$SECRETS/$1?fieldManager=flotilla-init&force=true" --request PATCH --header 'Content-Type: application/apply-patch+yaml' \
+    --data-binary @/tmp/request
+  echo "stored the Secret $1"
+}
+
+load_ca() {
+  [ ! -e /tmp/ca/ca.key ] || return 0
+  if exists "$SECRETS/$(plan .ca)"; then
+    mkdir -p /tmp/ca
+    unpack tls.crt /tmp/ca/ca.crt
+    unpack tls.key /tmp/ca/ca.key
+  elif exists "$SECRETS/$(plan .certificates.node.secret)"; then
+    echo "the Secret $(plan .ca) is missing, and the nodes would not trust a new CA; restore it, or set tls.source=secrets" >&2
+    exit 1
+  else
+    flotilla --quiet cert init /tmp/ca >/dev/null
+    store "$(plan .ca)" ca ""
+  fi
+}
+
+# A certificate is issued again only if its names have changed. It lasts as long as the CA, so nothing has to renew it.
+create_certificates() {
+  for role in node admin gateway gateway-user; do
+    secret=$(plan ".certificates[\"$role\"].secret")
+    name=$(plan ".certificates[\"$role\"].name")
+    hosts=$(plan ".certificates[\"$role\"].hosts | join(\",\")")
+    if exists "$SECRETS/$secret" && [ "$(jq -r '.metadata.annotations["flotilla/hosts"]' /tmp/response)" = "$hosts" ]; then continue; fi
+    load_ca
+    flotilla --quiet cert "$(plan ".certificates[\"$role\"].kind")" "$name" --dir /tmp/ca --days 3650 ${hosts:+--address "$hosts"} >/dev/null
+    store "$secret" "$name" "$hosts"
+  done
+}
+
+load_admin() {
+  secret=$(plan .certificates.admin.secret)
+  until exists "$SECRETS/$secret"; do
+    echo "waiting for the Secret $secret"
+    sleep 2
+  done
+  export FLOTILLA_CA=/tmp/ca.crt FLOTILLA_CERT=/tmp/admin.crt FLOTILLA_KEY=/tmp/admin.key
+  unpack ca.crt $FLOTILLA_CA
+  unpack tls.crt $FLOTILLA_CERT
+  unpack tls.key $FLOTILLA_KEY
+}
+
+# retry COMMAND...: until it succeeds. Exit code 2 means a wrong value, which no retry mends.
+retry() {
+  until "$@" >/dev/null; do
+    [ $? != 2 ] || exit 2
+    sleep 1
+  done
+}
+
+create_user() { flotilla -o json user list | jq -e --arg name "$1" 'any(.users[]; .name == $name)' || flotilla user create "$1"; }
+
+[ "$(plan .source)" != job ] || create_certificates
+load_admin
+retry flotilla --timeout 10s cluster init --if-needed --no-admin
+retry create_user admin
+retry flotilla acl grant admin admin cluster
+retry create_user gateway
+retry flotilla acl grant gateway impersonate 'user:*'
+retry flotilla acl grant gateway describe 'topic:*'
+retry flotilla acl grant gateway read,write 'path:/flotilla.gateways/*'
+retry flotilla auth enable
+plan '.settings | to_entries[] | "\(.key)=\(.value)"' >/tmp/settings
+while read -r setting; do retry flotilla cluster config --yes --set "$setting"; done </tmp/settings
+echo "the cluster is set up"

@@ -1,0 +1,192 @@
+{{/* The prefix of all names. It is short enough for the pods of every StatefulSet. */}}
+{{- define "flotilla.name" -}}
+{{- ternary .Release.Name (printf "%s-flotilla" .Release.Name) (contains "flotilla" .Release.Name) | replace "." "-" | trunc 37 | trimSuffix "-" -}}
+{{- end }}
+
+{{- define "flotilla.domain" -}}
+{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{- end }}
+
+{{/* Takes (list $ COMPONENT), as do "flotilla.labels" and "flotilla.placement". */}}
+{{- define "flotilla.selector" -}}
+app.kubernetes.io/name: flotilla
+app.kubernetes.io/instance: {{ (first .).Release.Name | quote }}
+app.kubernetes.io/component: {{ last . }}
+{{- end }}
+
+{{- define "flotilla.labels" -}}
+{{ include "flotilla.selector" . }}
+app.kubernetes.io/version: {{ (first .).Chart.AppVersion | quote }}
+{{- end }}
+
+{{/* Takes (list $ COMPONENT SUFFIX). */}}
+{{- define "flotilla.metadata" -}}
+name: {{ include "flotilla.name" (first .) }}{{ last . }}
+namespace: {{ (first .).Release.Namespace | quote }}
+labels: {{- include "flotilla.labels" (initial .) | nindent 2 }}
+{{- end }}
+
+{{/* The first three nodes, as HOST:PORT,... Takes (list $ PORT). */}}
+{{- define "flotilla.seeds" -}}
+{{- $name := include "flotilla.name" (first .) -}}
+{{- range $i := until 3 }}{{ if $i }},{{ end }}{{ $name }}-{{ $i }}.{{ $name }}.{{ include "flotilla.domain" (first $) }}:{{ last $ }}{{ end -}}
+{{- end }}
+
+{{/* Takes (list $ ROLE). */}}
+{{- define "flotilla.secret" -}}
+{{- get (first .).Values.tls.secrets (last .) | default (printf "%s-tls-%s" (include "flotilla.name" (first .)) (last .)) -}}
+{{- end }}
+
+{{/* The names under which HTTP clients reach the gateways, as a JSON list. */}}
+{{- define "flotilla.httpHosts" -}}
+{{- $service := printf "%s-gateway" (include "flotilla.name" .) -}}
+{{- $short := printf "%s.%s" $service .Release.Namespace -}}
+{{- concat (list $service $short (printf "%s.svc" $short) (printf "%s.%s" $service (include "flotilla.domain" .))) .Values.gateway.hosts | toJson -}}
+{{- end }}
+
+{{/* The certificates by role, as JSON. The kind is that of flotilla cert. */}}
+{{- define "flotilla.certificates" -}}
+{{- $name := include "flotilla.name" . -}}
+{{- $domain := include "flotilla.domain" . -}}
+{{- $hosts := concat (include "flotilla.httpHosts" . | fromJsonArray) (list (printf "*.%s-gateway-pods.%s" $name $domain) "localhost" "127.0.0.1") -}}
+{{- range .Values.external.addresses }}{{ $hosts = append $hosts (first (splitList ":" .)) }}{{ end -}}
+{{- $all := dict
+  "node" (dict "kind" "node" "name" "node" "hosts" (list (printf "%s.%s" $name $domain) (printf "*.%s.%s" $name $domain)))
+  "gateway" (dict "kind" "gateway" "name" "gateway-listener" "hosts" (uniq $hosts))
+  "gateway-user" (dict "kind" "client" "name" "gateway" "hosts" list)
+  "admin" (dict "kind" "client" "name" "admin" "hosts" list) -}}
+{{- range $role, $certificate := $all }}{{ $_ := set $certificate "secret" (include "flotilla.secret" (list $ $role)) }}{{ end -}}
+{{- toJson $all -}}
+{{- end }}
+
+{{/* The memory limit in MiB. Takes (list $ "node") or (list $ "gateway"). */}}
+{{- define "flotilla.memory" -}}
+{{- $limit := dig (last .) "resources" "limits" "memory" "" (first .).Values.AsMap | toString -}}
+{{- $bytes := get (dict "Mi" 1048576 "Gi" 1073741824 "M" 1000000 "G" 1000000000) (regexReplaceAll "^[0-9]+([.][0-9]+)?" $limit "") -}}
+{{- $mebibytes := divf (mulf (regexFind "^[0-9.]+" $limit | default 0) ($bytes | default 0)) 1048576 | int -}}
+{{- if lt $mebibytes 512 }}{{ fail (printf "%s.resources.limits.memory is %q; write at least 512Mi, in Mi, Gi, M or G" (last .) $limit) }}{{ end -}}
+{{- $mebibytes -}}
+{{- end }}
+
+{{- define "flotilla.nodeConfig" -}}
+{{- $memory := include "flotilla.memory" (list . "node") | int -}}
+{{- $buffer := min 2048 (div (mul $memory 3) 16) -}}
+{{- $inflight := min 2048 (div $memory 4) -}}
+{{- $own := dict
+  "node" (dict "rejoin_when_removed" true)
+  "cluster" (dict "name" (include "flotilla.name" .) "seeds" (include "flotilla.seeds" (list . 9651) | splitList ","))
+  "listen" (dict "client" "0.0.0.0:9650" "peer" "0.0.0.0:9651" "http" "0.0.0.0:9652")
+  "tls" (dict "mode" "required" "ca" "/tls/node/ca.crt" "cert" "/tls/node/tls.crt" "key" "/tls/node/tls.key")
+  "limits" (dict "inflight_bytes" (printf "%dMiB" $inflight))
+  "storage" (dict
+    "write_buffer" (printf "%dMiB" $buffer)
+    "block_cache" (printf "%dMiB" (sub (div $memory 2) (add $buffer $inflight)))
+    "wal_max" (printf "%dMiB" (max 1024 (mul 2 $buffer)))
+    "disk_reserve" (printf "%dMiB" (max 256 $buffer))) -}}
+{{- mergeOverwrite $own (deepCopy .Values.node.config) | toYaml -}}
+{{- end }}
+
+{{- define "flotilla.gatewayConfig" -}}
+{{- $part := min 4096 (div (include "flotilla.memory" (list . "gateway")) 16) -}}
+{{- $one := printf "%dMiB" $part -}}
+{{- $own := dict
+  "cluster" (dict "brokers" (include "flotilla.seeds" (list . 9650))
+    "ca" "/tls/gateway-user/ca.crt" "cert" "/tls/gateway-user/tls.crt" "key" "/tls/gateway-user/tls.key")
+  "kafka" (dict "listen" "0.0.0.0:9092")
+  "http" (dict "hosts" (include "flotilla.httpHosts" . | fromJsonArray) "request_memory" (printf "%dMiB" (mul 3 $part)) "response_memory" $one)
+  "tls" (dict "ca" "/tls/gateway/ca.crt" "cert" "/tls/gateway/tls.crt" "key" "/tls/gateway/tls.key" "client_auth" "none")
+  "limits" (dict "request_memory" $one "response_memory" $one)
+  "metrics" (dict "listen" "0.0.0.0:9654") -}}
+{{- mergeOverwrite $own (deepCopy .Values.gateway.config) | toYaml -}}
+{{- end }}
+
+{{/* What all pods have. */}}
+{{- define "flotilla.pod" -}}
+enableServiceLinks: false
+securityContext: {{ toJson .Values.podSecurityContext }}
+{{- with .Values.image.pullSecrets }}
+imagePullSecrets:
+{{- range . }}
+  - name: {{ quote . }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* What all containers have. Takes (list $ TLS_ROLE...), and ends within volumeMounts. */}}
+{{- define "flotilla.container" -}}
+{{- $root := first . -}}
+image: {{ printf "%s:%s" $root.Values.image.repository ($root.Values.image.tag | default $root.Chart.AppVersion) | quote }}
+imagePullPolicy: {{ $root.Values.image.pullPolicy }}
+terminationMessagePolicy: FallbackToLogsOnError
+securityContext: {readOnlyRootFilesystem: true, allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
+volumeMounts:
+  - {name: config, mountPath: /etc/flotilla, readOnly: true}
+  - {name: tmp, mountPath: /tmp}
+  {{- range rest . }}
+  - {name: tls-{{ . }}, mountPath: /tls/{{ . }}, readOnly: true}
+  {{- end }}
+{{- end }}
+
+{{/* The volumes of "flotilla.container". Takes the same, and ends within the list. */}}
+{{- define "flotilla.volumes" -}}
+volumes:
+  - {name: config, configMap: {name: {{ include "flotilla.name" (first .) }}}}
+  - {name: tmp, emptyDir: {medium: Memory, sizeLimit: 16Mi}}
+  {{- range rest . }}
+  - {name: tls-{{ . }}, secret: {secretName: {{ include "flotilla.secret" (list (first $) .) | quote }}, defaultMode: 288}} # 0440
+  {{- end }}
+{{- end }}
+
+{{/* Items of env that connect the CLI as the user admin. */}}
+{{- define "flotilla.adminEnv" -}}
+- {name: FLOTILLA_BROKERS, value: {{ include "flotilla.seeds" (list . 9650) | quote }}}
+- {name: FLOTILLA_CA, value: /tls/admin/ca.crt}
+- {name: FLOTILLA_CERT, value: /tls/admin/tls.crt}
+- {name: FLOTILLA_KEY, value: /tls/admin/tls.key}
+{{- end }}
+
+{{/* A list of arguments in which Kubernetes expands no $(VARIABLE). */}}
+{{- define "flotilla.literal" -}}
+{{- toJson . | replace "$" "$$" -}}
+{{- end }}
+
+{{/* Spreads pods over zones and machines, and writes their zone to /zone/name. */}}
+{{- define "flotilla.placement" -}}
+{{- $root := first . -}}
+{{- $values := ternary $root.Values.node $root.Values.gateway (eq (last .) "node") -}}
+nodeSelector: {{ toJson $values.nodeSelector }}
+tolerations: {{ toJson $values.tolerations }}
+affinity: {{ toJson $values.affinity }}
+topologySpreadConstraints:
+  - topologyKey: kubernetes.io/hostname
+    maxSkew: 1
+    whenUnsatisfiable: ScheduleAnyway
+    labelSelector:
+      matchLabels: {{- include "flotilla.selector" . | nindent 8 }}
+{{- if $root.Values.zones.label }}
+  - topologyKey: {{ quote $root.Values.zones.label }}
+    maxSkew: 1
+    whenUnsatisfiable: {{ $root.Values.zones.whenUnsatisfiable }}
+    labelSelector:
+      matchLabels: {{- include "flotilla.selector" . | nindent 8 }}
+initContainers:
+  - name: zone
+    command: [sh, /etc/flotilla/zone.sh]
+    env:
+      - {name: MACHINE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+      - {name: ZONE_LABEL, value: {{ quote $root.Values.zones.label }}}
+    resources: {{ toJson $values.resources }}
+    {{- include "flotilla.container" (list $root) | nindent 4 }}
+      - {name: zone, mountPath: /zone}
+{{- end }}
+{{- end }}
+
+{{- define "flotilla.disruptionBudget" -}}
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata: {{- include "flotilla.metadata" (append . (printf "-%s" (last .))) | nindent 2 }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {{- include "flotilla.selector" . | nindent 6 }}
+{{- end }}

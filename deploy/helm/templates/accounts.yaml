@@ -1,0 +1,52 @@
+{{- $name := include "flotilla.name" . }}
+{{- $secrets := list (include "flotilla.secret" (list . "admin")) }}
+{{- $verbs := list "get" }}
+{{- if eq .Values.tls.source "job" }}
+{{- $secrets = list (printf "%s-ca" $name) }}
+{{- range include "flotilla.certificates" . | fromJson }}{{ $secrets = append $secrets .secret }}{{ end }}
+{{- $verbs = list "get" "create" "patch" }}
+{{- end }}
+{{- $rules := dict
+  "init" (dict "apiGroups" (list "") "resources" (list "secrets") "resourceNames" $secrets "verbs" $verbs)
+  "node" (dict "apiGroups" (list "apps") "resources" (list "statefulsets") "resourceNames" (list $name) "verbs" (list "get"))
+  "gateway" nil }}
+{{- range $component, $rule := $rules }}
+{{- $metadata := include "flotilla.metadata" (list $ $component (printf "-%s" $component)) }}
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata: {{- $metadata | nindent 2 }}
+{{- if $rule }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: {{- $metadata | nindent 2 }}
+rules: [{{ toJson $rule }}]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: {{- $metadata | nindent 2 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}-{{ $component }}}
+subjects: [{kind: ServiceAccount, name: {{ $name }}-{{ $component }}, namespace: {{ quote $.Release.Namespace }}}]
+{{- end }}
+{{- end }}
+{{- if .Values.zones.label }}
+{{- $reader := printf "%s:%s:zone" $name .Release.Namespace | quote }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ $reader }}
+  labels: {{- include "flotilla.labels" (list . "zone") | nindent 4 }}
+rules: [{apiGroups: [""], resources: [nodes], verbs: [get]}]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: {{ $reader }}
+  labels: {{- include "flotilla.labels" (list . "zone") | nindent 4 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $reader }}}
+subjects:
+  - {kind: ServiceAccount, name: {{ $name }}-node, namespace: {{ quote .Release.Namespace }}}
+  - {kind: ServiceAccount, name: {{ $name }}-gateway, namespace: {{ quote .Release.Namespace }}}
+{{- end }}

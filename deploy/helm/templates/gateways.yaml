@@ -1,0 +1,102 @@
+{{- $name := include "flotilla.name" . }}
+apiVersion: v1
+kind: Service
+metadata: {{- include "flotilla.metadata" (list . "gateway" "-gateway") | nindent 2 }}
+spec:
+  selector: {{- include "flotilla.selector" (list . "gateway") | nindent 4 }}
+  ports:
+    - {name: kafka, port: 9092}
+    - {name: https, port: 9653}
+{{- range $i, $address := .Values.external.addresses }}
+{{- $port := last (splitList ":" $address) }}
+---
+apiVersion: v1
+kind: Service
+metadata: {{- include "flotilla.metadata" (list $ "external" (printf "-external-%d" $i)) | nindent 2 }}
+  {{- if lt $i (len $.Values.external.serviceAnnotations) }}
+  annotations: {{ index $.Values.external.serviceAnnotations $i | toJson }}
+  {{- end }}
+spec:
+  type: {{ $.Values.external.serviceType }}
+  selector: {statefulset.kubernetes.io/pod-name: {{ $name }}-external-{{ $i }}}
+  ports:
+    - name: kafka
+      port: {{ $port }}
+      targetPort: kafka
+      {{- if eq $.Values.external.serviceType "NodePort" }}
+      nodePort: {{ $port }}
+      {{- end }}
+{{- end }}
+{{- range $component, $replicas := dict "gateway" .Values.gateway.replicas "external" (len .Values.external.addresses) }}
+{{- if $replicas }}
+---
+apiVersion: v1
+kind: Service
+metadata: {{- include "flotilla.metadata" (list $ $component (printf "-%s-pods" $component)) | nindent 2 }}
+    flotilla/job: flotilla-gateway
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true # a gateway advertises its name before the first probe
+  selector: {{- include "flotilla.selector" (list $ $component) | nindent 4 }}
+  ports:
+    - {name: kafka, port: 9092}
+    - {name: metrics, port: 9654}
+---
+{{ include "flotilla.disruptionBudget" (list $ $component) }}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: {{- include "flotilla.metadata" (list $ $component (printf "-%s" $component)) | nindent 2 }}
+spec:
+  serviceName: {{ $name }}-{{ $component }}-pods
+  replicas: {{ $replicas }}
+  podManagementPolicy: Parallel
+  selector:
+    matchLabels: {{- include "flotilla.selector" (list $ $component) | nindent 6 }}
+  template:
+    metadata:
+      labels: {{- include "flotilla.labels" (list $ $component) | nindent 8 }}
+      annotations: {{ merge (dict "flotilla/config" (include "flotilla.gatewayConfig" $ | sha256sum)) $.Values.gateway.podAnnotations | toJson }}
+    spec:
+      serviceAccountName: {{ $name }}-gateway
+      {{- include "flotilla.pod" $ | nindent 6 }}
+      {{- include "flotilla.placement" (list $ $component) | nindent 6 }}
+      containers:
+        - name: gateway
+          command:
+            - sh
+            - -c
+            - |
+              {{- if eq $component "external" }}
+              shift "${POD##*-}"
+              set -- --advertise "$1" --set kafka.listener_name=external
+              {{- else }}
+              set -- --advertise "$POD.{{ $name }}-gateway-pods.{{ include "flotilla.domain" $ }}:9092" --http 0.0.0.0:9653
+              {{- end }}
+              [ ! -e /zone/name ] || set -- "$@" --set "kafka.rack=$(cat /zone/name)"
+              exec flotilla-gateway --config /etc/flotilla/gateway.yaml "$@"
+            - sh
+          {{- if eq $component "external" }}
+          args: {{ toJson $.Values.external.addresses }}
+          {{- end }}
+          env:
+            - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+          ports:
+            - {name: kafka, containerPort: 9092}
+            - {name: https, containerPort: 9653}
+            - {name: metrics, containerPort: 9654}
+          readinessProbe:
+            httpGet: {path: /readyz, port: metrics}
+            periodSeconds: 2
+            timeoutSeconds: 5
+          livenessProbe:
+            httpGet: {path: /healthz, port: metrics}
+            timeoutSeconds: 10
+            failureThreshold: 6
+          resources: {{ toJson $.Values.gateway.resources }}
+          {{- include "flotilla.container" (list $ "gateway" "gateway-user") | nindent 10 }}
+            - {name: zone, mountPath: /zone, readOnly: true}
+      {{- include "flotilla.volumes" (list $ "gateway" "gateway-user") | nindent 6 }}
+        - {name: zone, emptyDir: {}}
+{{- end }}
+{{- end }}

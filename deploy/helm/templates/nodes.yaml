@@ -1,0 +1,75 @@
+{{- $name := include "flotilla.name" . }}
+{{- $host := printf "$(POD).%s.%s" $name (include "flotilla.domain" .) }}
+apiVersion: v1
+kind: Service
+metadata: {{- include "flotilla.metadata" (list . "node" "") | nindent 2 }}
+    flotilla/job: flotilla
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true # nodes find each other before they are ready
+  selector: {{- include "flotilla.selector" (list . "node") | nindent 4 }}
+  ports:
+    - {name: grpc, port: 9650}
+    - {name: peer, port: 9651}
+    - {name: metrics, port: 9652}
+---
+{{ include "flotilla.disruptionBudget" (list . "node") }}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: {{- include "flotilla.metadata" (list . "node" "") | nindent 2 }}
+spec:
+  serviceName: {{ $name }}
+  replicas: {{ .Values.node.replicas }}
+  podManagementPolicy: Parallel # no node is ready without a quorum
+  selector:
+    matchLabels: {{- include "flotilla.selector" (list . "node") | nindent 6 }}
+  template:
+    metadata:
+      labels: {{- include "flotilla.labels" (list . "node") | nindent 8 }}
+      annotations: {{ merge (dict "flotilla/config" (include "flotilla.nodeConfig" . | sha256sum)) .Values.node.podAnnotations | toJson }}
+    spec:
+      serviceAccountName: {{ $name }}-node
+      terminationGracePeriodSeconds: {{ int .Values.node.terminationGracePeriodSeconds }}
+      {{- include "flotilla.pod" . | nindent 6 }}
+      {{- include "flotilla.placement" (list . "node") | nindent 6 }}
+      containers:
+        - name: node
+          command:
+            - sh
+            - -c
+            - |
+              [ ! -e /zone/name ] || export FLOTILLA_NODE__RACK="$(cat /zone/name)"
+              exec flotillad --config /etc/flotilla/flotilla.yaml
+          env:
+            - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
+            - {name: FLOTILLA_NODE__NAME, value: $(POD)}
+            - {name: FLOTILLA_LISTEN__ADVERTISE_CLIENT, value: "{{ $host }}:9650"}
+            - {name: FLOTILLA_LISTEN__ADVERTISE_PEER, value: "{{ $host }}:9651"}
+            {{- include "flotilla.adminEnv" . | nindent 12 }}
+          ports:
+            - {name: grpc, containerPort: 9650}
+            - {name: peer, containerPort: 9651}
+            - {name: metrics, containerPort: 9652}
+          # There is no liveness probe: a node exits when it has failed, and a long recovery must not be interrupted.
+          readinessProbe:
+            httpGet: {path: /readyz/caught-up, port: metrics}
+            periodSeconds: 2
+            timeoutSeconds: 5
+          lifecycle:
+            preStop: {exec: {command: [sh, /etc/flotilla/pre-stop.sh]}}
+          resources: {{ toJson .Values.node.resources }}
+          {{- include "flotilla.container" (list . "node" "admin") | nindent 10 }}
+            - {name: zone, mountPath: /zone, readOnly: true}
+            - {name: data, mountPath: /var/lib/flotilla}
+      {{- include "flotilla.volumes" (list . "node" "admin") | nindent 6 }}
+        - {name: zone, emptyDir: {}}
+  volumeClaimTemplates:
+    - metadata: {name: data}
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.node.storage.className }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources: {requests: {storage: {{ quote .Values.node.storage.size }}}}

@@ -1,0 +1,94 @@
+# deploy/docs/kubernetes.md is the manual.
+
+image:
+  repository: flotilla
+  tag: "" # default: the chart's appVersion
+  pullPolicy: IfNotPresent
+  pullSecrets: [] # names
+
+clusterDomain: cluster.local
+
+# The init Job sets these at each installation and upgrade. deploy/docs/topic-settings.md lists all.
+clusterSettings:
+  replace_wiped_nodes: true
+  replace_dead_nodes_ms: 1800000
+  balance_on_join: true
+
+node:
+  replicas: 3
+  storage:
+    size: 20Gi
+    className: "" # default: the cluster's default class
+  # The caches and buffers take half of the memory limit.
+  resources:
+    requests: {cpu: 250m, memory: 2Gi}
+    limits: {memory: 2Gi}
+  # How long a pod may take to move its replicas away when the cluster is scaled down. Other stops take seconds.
+  terminationGracePeriodSeconds: 3600
+  config: {} # sections of flotilla.yaml, which override the chart's
+  podAnnotations: {}
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+
+gateway:
+  replicas: 2
+  # The buffers take three eighths of the memory limit.
+  resources:
+    requests: {cpu: 100m, memory: 1Gi}
+    limits: {memory: 1Gi}
+  hosts: [] # further names by which browsers and HTTP clients reach the gateways, such as that of an Ingress
+  config: {} # sections of gateway.yaml, which override the chart's
+  podAnnotations: {}
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+
+# For Kafka clients outside of Kubernetes. Each address gets a gateway and a Service of its own.
+external:
+  addresses: [] # HOST:PORT, as those clients reach the Services
+  serviceType: LoadBalancer # or NodePort; the port of the address is then the node port
+  serviceAnnotations: [] # a map for each address
+
+zones:
+  # The machine's label that becomes the rack of its pods. Reading it needs a ClusterRole. "": no racks.
+  label: topology.kubernetes.io/zone
+  whenUnsatisfiable: ScheduleAnyway # or DoNotSchedule, which never puts too many pods into one zone
+
+tls:
+  # job: the init Job creates a CA and the certificates. cert-manager: Certificates are created. secrets: you have created the Secrets.
+  source: job
+  issuerRef: {} # for cert-manager; default: a CA of the chart's own
+  # The Secrets, each with ca.crt, tls.crt and tls.key. Default: RELEASE-tls-node, and so on.
+  secrets:
+    node: ""
+    gateway: ""
+    gateway-user: ""
+    admin: ""
+
+monitoring: # needs the Prometheus Operator
+  enabled: false
+  labels: {} # by which Prometheus selects ServiceMonitors and PrometheusRules
+
+mirror: # copies another cluster into this one
+  from: "" # HOST:PORT,... or kafka://HOST:PORT; "": no mirror
+  secret: "" # for the source: ca.crt, with tls.crt and tls.key or with api-key; for Kafka, kafka.properties
+  args: [] # further arguments of flotilla mirror run
+  resources: {}
+
+backup:
+  place: "" # s3://BUCKET/PREFIX, or a directory below /backups; "": no backups
+  schedule: "17 3 * * *"
+  claim: "" # a PersistentVolumeClaim to mount at /backups
+  envSecret: "" # a Secret with AWS_ACCESS_KEY_ID and the other variables
+  args: [] # further arguments of flotilla backup create
+  pruneOlderThan: 30d
+  resources: {}
+
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 9650
+  runAsGroup: 9650
+  fsGroup: 9650
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}

@@ -1,0 +1,82 @@
+"""Gateways in racks, and gateways for different networks of clients."""
+import json
+import unittest
+
+import confluent_kafka
+
+from gateway_scene import GatewayCluster
+from nodes import PATIENCE_S, wait_until
+from scene import main
+from secured import run_cli, said
+
+RACKS = "abc"
+
+
+def rack_bytes(services, family, traffic):
+    """(local, remote) over all the services."""
+    return tuple(sum(service.metric(f'{family}{{traffic="{traffic}",rack="{rack}"}}') for service in services)
+                 for rack in ("local", "remote"))
+
+
+class RacksTest(unittest.TestCase):
+    def setUp(self):
+        self.cluster = GatewayCluster(3)
+        for node, rack in zip(self.cluster.nodes, RACKS):
+            node.configure({"node": {"rack": rack}})
+        self.enterContext(self.cluster)
+        self.gateways = [self.cluster.add_gateway({"kafka": {"rack": rack}}) for rack in RACKS]
+        for gateway in self.gateways:
+            gateway.start()
+        self.cluster.wait_until_gateways_agree()
+
+    def flotilla(self, *arguments, typed=None):
+        return said(run_cli("-b", self.cluster.addresses(), *arguments, typed=typed))
+
+    def test_a_partition_is_led_by_the_gateway_in_the_rack_of_its_preferred_leader(self):
+        self.flotilla("topic", "create", "orders", "-p", 30)
+        listed = json.loads(self.flotilla("-o", "json", "partition", "list", "orders"))["partitions"]
+        preferred = [details["partition"]["replicas"][0]["node_id"] for details in listed]
+        producer = confluent_kafka.Producer({"bootstrap.servers": self.gateways[0].address})
+
+        def leaders():
+            partitions = producer.list_topics("orders", timeout=PATIENCE_S).topics["orders"].partitions
+            return [partitions[number].leader for number in range(30)]
+
+        self.assertEqual(leaders(), [self.gateways[node_id - 1].broker_id for node_id in preferred])
+        for number in range(30):
+            producer.produce("orders", bytes(10_000), partition=number)
+        self.assertEqual(producer.flush(PATIENCE_S), 0)
+        local, remote = rack_bytes(self.gateways, "flotilla_gateway_rack_bytes_total", "produce")
+        self.assertGreaterEqual(local + remote, 300_000)
+        self.assertLess(remote, local / 2)  # by a hash alone it is twice as much; a first election may choose another leader
+
+        self.gateways[0].stop()
+        wait_until("the others lead its partitions", lambda: set(leaders()) == {gateway.broker_id for gateway in self.gateways[1:]})
+
+    def test_nodes_count_what_crosses_racks(self):
+        self.cluster.nodes[0].client.create_topic("orders", 1, 3)
+        leader = self.cluster.leader_of("orders")
+        follower = self.cluster.others(leader)[0]
+        leader.client.write("orders", bytes(1_000))
+        follower.client.write("orders", bytes(100_000))
+        follower.client.fetch("orders", 0, 0)
+
+        def kilobytes(node, traffic):
+            return tuple(int(count // 1000) for count in rack_bytes([node], "flotilla_rack_bytes_total", traffic))
+
+        wait_until("produce is counted", lambda: (kilobytes(leader, "produce"), kilobytes(follower, "produce")) == ((1, 0), (0, 100)))
+        wait_until("fetch is counted", lambda: kilobytes(follower, "fetch") == (0, 101))
+        wait_until("replication is counted", lambda: kilobytes(leader, "replication")[1] >= 202)
+        self.assertEqual(kilobytes(leader, "replication")[0], 0)
+
+    def test_clients_see_only_the_gateways_with_one_listener_name(self):
+        external = self.cluster.add_gateway({"kafka": {"listener_name": "External"}})
+        external.start()
+        self.assertIn(external.address, self.flotilla("kv", "get", f"/flotilla.gateways/live-external/{external.broker_id}"))
+        for bootstrap, expected in ((external, [external]), (self.gateways[0], self.gateways)):
+            brokers = confluent_kafka.Producer({"bootstrap.servers": bootstrap.address}).list_topics(timeout=PATIENCE_S).brokers
+            self.assertEqual(set(brokers), {gateway.broker_id for gateway in expected})
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,258 @@
+#!/usr/bin/python3
+"""The chart on real pods. Kafka clients run throughout, and nobody gives a repair command."""
+import datetime
+import json
+import os
+import pathlib
+import shutil
+import signal
+import ssl
+import sys
+import tempfile
+import time
+import unittest
+import urllib.request
+
+from machine import ZONE, Machine, kubectl, missing_tools, run, run_in_namespaces, wait_until
+
+try:
+    import confluent_kafka
+    from cryptography import x509
+    from cryptography.hazmat.primitives import hashes, serialization
+    from release import CHART, SMALL, TOPIC, Load, Release
+except ImportError as missing:
+    print(f"skipped: {missing}")
+    sys.exit(77)
+
+MACHINE = None
+
+
+def setUpModule():
+    global MACHINE
+    MACHINE = unittest.enterModuleContext(Machine(os.environ["FLOTILLA_MACHINE_FOLDER"], os.environ["FLOTILLA_IMAGE_FILE"]))
+
+
+def reissued(secret, ca, end):
+    """The Secret's certificate with another serial number, valid until `end`."""
+    old = x509.load_pem_x509_certificate(secret["tls.crt"])
+    builder = x509.CertificateBuilder(old.issuer, old.subject, old.public_key(), x509.random_serial_number(), old.not_valid_before, end,
+                                      list(old.extensions))
+    signed = builder.sign(serialization.load_pem_private_key(ca["tls.key"], None), hashes.SHA256())
+    return {"tls.crt": signed.public_bytes(serialization.Encoding.PEM)}
+
+
+def pid_of(pod):
+    wanted = f"FLOTILLA_NODE__NAME={pod}\0".encode()
+    (pid,) = [pid for pid in run("pgrep", "-x", "flotillad").split() if wanted in pathlib.Path(f"/proc/{pid}/environ").read_bytes()]
+    return int(pid)
+
+
+class ChartTest(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.release = Release(MACHINE, "east")
+        start = time.monotonic()
+        cls.release.helm("install", CHART, *SMALL, "--wait", "--wait-for-jobs")
+        print(f"installed in {time.monotonic() - start:.0f} s", file=sys.stderr)
+        cls.cluster_id = cls.release.ask("cluster", "info")["cluster_id"]
+        cls.release.flotilla("topic", "create", TOPIC, "-p", "12")
+        cls.load = cls.enterClassContext(Load(cls.release.add_application()))
+
+    def setUp(self):
+        self.load.check(self.release)
+
+    def tearDown(self):
+        try:
+            self.release.wait_until_healthy()
+            print(f"{self.load.check(self.release)} records ... ", end="", file=sys.stderr)
+        except AssertionError:
+            print(self.release.kubectl("get", "pods"), self.release.logs()[-30_000:], file=sys.stderr)
+            raise
+        self.assertEqual(self.release.ask("cluster", "info")["cluster_id"], self.cluster_id)
+
+    def replace_pods(self, *names, component="node"):
+        """Deletes them, and returns as soon as their successors are ready."""
+        before = set(self.release.ready_pods(component).values())
+        self.release.kubectl("delete", "pod", "--wait=false", *names)
+        wait_until(f"{names} are ready again", lambda: all(self.release.ready_pods(component)[name] not in before for name in names))
+
+    def test_a_new_release_has_permissions_racks_and_a_console_and_logs_no_secret(self):
+        self.assertEqual(self.release.ask("auth", "status")["settings"]["mode"], "AUTH_MODE_ON")
+        self.assertEqual({node["rack"] for node in self.release.nodes()}, {ZONE})
+        self.assertRegex(self.release.flotilla("kv", "get", "/flotilla.gateways/live/1"), f":9092 {ZONE}")
+        trust = ssl.create_default_context(cadata=self.load.settings["ssl.ca.pem"])
+        with urllib.request.urlopen(f"https://flotilla-gateway.{self.release.domain}:9653/", context=trust, timeout=20) as page:
+            self.assertIn("<title>Flotilla", page.read().decode())
+        logs = self.release.logs()
+        self.assertIn("the cluster is set up", logs)
+        self.assertNotRegex(logs, "flk_|PRIVATE KEY|LS0tLS1CRUdJTi|Bearer")
+
+    def test_a_rolling_upgrade_and_its_rollback_stop_one_node_at_a_time(self):
+        for change, cache in ((lambda: self.release.helm("upgrade", CHART, *SMALL, "--set=node.resources.limits.memory=1Gi"), "64MiB"),
+                              (lambda: self.release.helm("rollback"), "128MiB")):
+            before = set(self.release.ready_pods("node").values())
+            change()
+            counts = []
+
+            def all_are_new():
+                ready = set(self.release.ready_pods("node").values())
+                counts.append(len(ready))
+                return len(ready - before) == 3
+
+            wait_until("all nodes are new", all_are_new)
+            self.assertEqual(min(counts), 2)
+            config = self.release.kubectl("exec", "flotilla-0", "-c", "node", "--", "cat", "/etc/flotilla/flotilla.yaml")
+            self.assertIn(f"block_cache: {cache}", config)
+            self.load.check(self.release)
+
+    def test_all_pods_are_deleted_at_once(self):
+        self.release.kubectl("delete", "pods", "--all", "--grace-period=1")
+
+    def test_it_is_scaled_to_no_pod_and_back(self):
+        before = {node["node_id"] for node in self.release.nodes()}
+        self.release.kubectl("scale", "statefulset/flotilla", "--replicas=0")
+        wait_until("no node runs", lambda: not self.release.pods("node"))
+        self.release.kubectl("scale", "statefulset/flotilla", "--replicas=3")
+        self.release.wait_until_healthy()
+        self.assertEqual({node["node_id"] for node in self.release.nodes()}, before)
+
+    def test_a_frozen_node_leaves_the_others_ready(self):
+        pid = pid_of("flotilla-0")
+        os.kill(pid, signal.SIGSTOP)
+        try:
+            wait_until("it is not ready", lambda: "flotilla-0" not in self.release.ready_pods("node"))
+            self.load.check(self.release)
+            self.assertEqual(set(self.release.ready_pods("node")), {"flotilla-1", "flotilla-2"})
+            eviction = json.dumps({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": "flotilla-1"}})
+            with self.assertRaisesRegex(AssertionError, "disruption budget"):
+                kubectl("create", "--raw", "/api/v1/namespaces/east/pods/flotilla-1/eviction", "-f", "-", stdin=eviction)
+        finally:
+            os.kill(pid, signal.SIGCONT)
+
+    def test_each_volume_is_wiped_as_soon_as_the_previous_pod_is_ready(self):
+        before = {node["node_id"] for node in self.release.nodes()}
+        for number in (2, 1, 0):
+            self.release.kubectl("delete", "pvc", "--wait=false", f"data-flotilla-{number}")
+            if number == 0:  # the init Job runs again meanwhile, and must not found a second cluster
+                self.release.helm("upgrade", CHART, *SMALL)
+            self.replace_pods(f"flotilla-{number}")
+        self.release.wait_until_healthy()
+        self.assertEqual({node["node_id"] for node in self.release.nodes()} & before, set())
+        self.release.kubectl("wait", "--for=condition=Complete", "--timeout=3m", "job", "--all")
+
+    def test_it_grows_to_five_nodes_and_shrinks_to_three_twice(self):
+        for _ in range(2):  # the second time, the volumes are those of removed nodes
+            self.release.upgrade("--set=node.replicas=5")
+            self.release.wait_until_healthy(nodes=5)
+            wait_until("all nodes have replicas", lambda: min(node["replica_count"] for node in self.release.nodes()) >= 10)
+            self.load.check(self.release)
+            self.release.upgrade()
+            self.release.wait_until_healthy()
+
+    def test_certificates_are_renewed_and_the_old_ones_expire(self):
+        secrets = {name: self.release.secret(name) for name in (f"flotilla-tls-{role}" for role in ("node", "gateway-user", "gateway"))}
+        end_s = int(time.time()) + 90
+        pods = {**self.release.ready_pods("node"), **self.release.ready_pods("gateway")}
+
+        def renew(until_s):
+            loaded = self.release.logs().count("certificate_taken")
+            for name, secret in secrets.items():
+                self.release.set_secret(name, reissued(secret, self.release.secret("flotilla-ca"),
+                                                       datetime.datetime.fromtimestamp(until_s, datetime.timezone.utc)))
+            wait_until("all pods have loaded them", lambda: self.release.logs().count("certificate_taken") >= loaded + 3 + 2 * 2)
+
+        renew(end_s)
+        self.replace_pods("flotilla-2")  # so that connections are made with the short ones
+        renew(end_s + 365 * 86400)
+        wait_until("the old certificates have expired", lambda: time.time() > end_s + 1)
+        self.replace_pods("flotilla-0")
+        self.assertIn(TOPIC, confluent_kafka.Producer(self.load.settings).list_topics(timeout=60).topics)
+        self.assertLessEqual({pods["flotilla-1"], pods["flotilla-gateway-0"]},
+                             {*self.release.ready_pods("node").values(), *self.release.ready_pods("gateway").values()})
+
+    def test_a_second_release_by_kubectl_apply_has_given_secrets_a_mirror_backups_and_external_gateways(self):
+        west = Release(MACHINE, "west")
+        self.addCleanup(kubectl, "delete", "namespace", "west")
+        outside = f"flotilla-external-0.{west.domain}"
+        ca = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        run(os.environ["FLOTILLA"], "cert", "init", ca)
+        hosts = f"flotilla-gateway.{west.domain},*.flotilla-gateway-pods.{west.domain},{outside}"
+        for role, kind, name, *more in (("node", "node", "node"), ("admin", "client", "admin"), ("gateway-user", "client", "gateway"),
+                                        ("gateway", "gateway", "listener", "--address", hosts)):
+            run(os.environ["FLOTILLA"], "cert", kind, name, "--dir", ca, *more)
+            files = {"ca.crt": "ca.crt", "tls.crt": f"{name}.crt", "tls.key": f"{name}.key"}
+            west.set_secret(f"flotilla-tls-{role}", {key: (ca / file).read_bytes() for key, file in files.items()})
+        west.set_secret("east", self.release.secret("flotilla-tls-admin"))
+        claim = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "backups"},
+                 "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}}
+        west.kubectl("create", "-f", "-", stdin=json.dumps(claim))
+        values = {"tls": {"source": "secrets"}, "zones": {"label": ""}, "external": {"addresses": [f"{outside}:9092"]},
+                  "mirror": {"from": f"flotilla.{self.release.domain}", "secret": "east", "args": ["--topics", "order*"]},
+                  "backup": {"place": "/backups/west $(HOME)", "claim": "backups"}}
+        manifests = west.helm("template", CHART, *SMALL, f"--set-json={json.dumps(values)}")
+        for _ in range(2):
+            kubectl("apply", "-f", "-", stdin=manifests)
+        west.kubectl("wait", "--for=condition=Complete", "--timeout=4m", "job", "--all")
+        west.wait_until_healthy()
+
+        acknowledged = set(self.load.acknowledged)
+        wait_until("the mirror has copied", lambda: acknowledged <= set(map(int, west.flotilla("consume", TOPIC, "--until-end").split())))
+        west.kubectl("create", "job", "now", "--from=cronjob/flotilla-backup")
+        west.kubectl("wait", "--for=condition=Complete", "--timeout=3m", "job/now")
+        self.assertTrue(list(pathlib.Path("/var/lib/volumes").glob("*/west $(HOME)/*")))
+
+        settings = west.add_application()
+        wait_until("the external gateway is ready", lambda: west.ready_pods("external"))
+        inside = {f"flotilla-gateway-{number}.flotilla-gateway-pods.{west.domain}" for number in range(2)}
+        for bootstrap, expected in ((settings["bootstrap.servers"], inside), (outside, {outside})):
+            brokers = confluent_kafka.Producer({**settings, "bootstrap.servers": bootstrap}).list_topics(timeout=60).brokers
+            self.assertEqual({broker.host for broker in brokers.values()}, expected)
+
+
+@unittest.skipUnless(shutil.which("docker-compose"), "docker-compose is not installed")
+class ComposeTest(unittest.TestCase):
+    """Compose reads its file, and each service runs as a pod. That leaves out only what a container engine does."""
+
+    def test_the_services_form_a_cluster_for_kafka_clients_and_the_console(self):
+        gateway = "gateway.default.svc.cluster.local"
+        services = json.loads(run("env", f"FLOTILLA_KAFKA_HOST={gateway}", "docker-compose", "-f", CHART.parent / "compose.yaml", "config",
+                                  "--format=json"))["services"]
+        self.addCleanup(kubectl, "delete", "pods", "--all")
+        for name, service in services.items():
+            self.assertLessEqual({port["host_ip"] for port in service.get("ports", [])}, {"127.0.0.1"})
+            container = {"name": name, "image": service["image"], "imagePullPolicy": "Never", "command": service["entrypoint"],
+                         "args": service["command"], "securityContext": {"readOnlyRootFilesystem": service.get("read_only", False)},
+                         "env": [{"name": key, "value": value} for key, value in service.get("environment", {}).items()],
+                         "volumeMounts": [{"name": "data", "mountPath": volume["target"]} for volume in service.get("volumes", [])]}
+            if "healthcheck" in service:
+                container["readinessProbe"] = {"exec": {"command": service["healthcheck"]["test"][1:]}, "periodSeconds": 2}
+            spec = {"restartPolicy": "OnFailure", "containers": [container], "volumes": [{"name": "data", "emptyDir": {}}]}
+            metadata = {"name": name, "labels": {"service": name}}
+            names = {"clusterIP": "None", "publishNotReadyAddresses": True, "selector": metadata["labels"]}
+            for kind, body in (("Pod", spec), ("Service", names)):
+                kubectl("create", "-f", "-", stdin=json.dumps({"apiVersion": "v1", "kind": kind, "metadata": metadata, "spec": body}))
+        kubectl("wait", "--timeout=3m", "--for=jsonpath={.status.phase}=Succeeded", "pod/init")
+        kubectl("wait", "--timeout=3m", "--for=condition=Ready", "pod/node1", "pod/node2", "pod/node3")
+        wait_until("kcat can produce", lambda: run("kcat", "-b", gateway, "-P", "-t", "hello", stdin="world\n") == "")
+        self.assertIn("world", kubectl("exec", "node1", "--", "flotilla", "consume", "hello", "--until-end"))
+        request = urllib.request.Request(f"http://{gateway}:9653/", headers={"Host": "localhost:9653"})
+        with urllib.request.urlopen(request, timeout=20) as page:
+            self.assertIn("<title>Flotilla", page.read().decode())
+
+
+def main():
+    if os.environ.get("FLOTILLA_IN_NAMESPACES"):
+        unittest.main(verbosity=2)
+    if missing_tools():
+        print(f"skipped: needs {', '.join(missing_tools())}; see tests/kubernetes/README.md")
+        sys.exit(77)
+    with tempfile.TemporaryDirectory(prefix="flotilla_kubernetes_", dir="/var/tmp") as folder:
+        if "FLOTILLA_IMAGE_FILE" not in os.environ:
+            package = run(CHART.parent / "package.sh", "--build-dir", os.environ["FLOTILLA_BUILD_DIR"], "--output", folder).split("\n")[-2]
+            os.environ["FLOTILLA_IMAGE_FILE"] = run(CHART.parent / "image.sh", "--package", package, "--output", folder).strip()
+        os.environ["FLOTILLA_MACHINE_FOLDER"] = folder
+        sys.exit(run_in_namespaces())
+
+
+if __name__ == "__main__":
+    main()

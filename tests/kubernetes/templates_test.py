@@ -1,0 +1,76 @@
+#!/usr/bin/python3
+"""What the chart renders, for the parts that need no cluster or that the test's cluster cannot run."""
+import os
+import pathlib
+import shutil
+import sys
+import tempfile
+import unittest
+
+from machine import run
+
+try:
+    import yaml
+except ImportError:
+    yaml = None
+
+DEPLOY = pathlib.Path(__file__).resolve().parents[2] / "deploy"
+
+
+def render(*values):
+    """{(kind, name): manifest}"""
+    manifests = yaml.safe_load_all(run("helm", "template", "flotilla", DEPLOY / "helm", *(f"--set={value}" for value in values)))
+    return {(manifest["kind"], manifest["metadata"]["name"]): manifest for manifest in manifests if manifest}
+
+
+class TemplatesTest(unittest.TestCase):
+    def test_the_chart_passes_its_linter_and_has_the_version_of_the_programs(self):
+        run("helm", "lint", "--strict", DEPLOY / "helm")
+        self.assertIn(yaml.safe_load((DEPLOY / "helm/Chart.yaml").read_text())["appVersion"], run(os.environ["FLOTILLA"], "--version"))
+
+    def test_wrong_values_are_named(self):
+        for value, said in {"node.replica=5": "replica", "node.replicas=2": "minimum", "external.addresses={kafka.example.org}": "pattern",
+                            "node.resources.limits.memory=2GB": "write at least 512Mi", "gateway.resources.limits.memory=100Mi": "100Mi",
+                            "node.resources.limits=null": "node.resources.limits.memory", "backup.place=/backups": "backup.claim"}.items():
+            with self.subTest(value), self.assertRaisesRegex(AssertionError, f"(?s)Error: .*{said}"):
+                render(value)
+
+    def test_the_programs_accept_the_settings_for_any_memory_limit(self):
+        folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        for limit, cache in {"512Mi": "32MiB", "1.5Gi": "96MiB", "4G": "239MiB", "64Gi": "28672MiB"}.items():
+            files = render(f"node.resources.limits.memory={limit}", f"gateway.resources.limits.memory={limit}")["ConfigMap", "flotilla"]
+            for name, text in files["data"].items():
+                (folder / name).write_text(text)
+            self.assertRegex(run(os.environ["FLOTILLAD"], "--print-config", folder / "flotilla.yaml"), f"block_cache\\W+{cache}|28GiB")
+            run(os.environ["FLOTILLA_GATEWAY"], "--check-config", "--config", folder / "gateway.yaml", "--advertise", "gateway:9092")
+
+    def test_no_probe_kills_a_node_that_starts_slowly(self):
+        (node,) = render()["StatefulSet", "flotilla"]["spec"]["template"]["spec"]["containers"]
+        self.assertEqual([key for key in node if key.endswith("Probe")], ["readinessProbe"])
+
+    def test_cert_manager_keeps_the_key_of_the_ca_and_only_nodes_get_their_name(self):
+        manifests = render("tls.source=cert-manager")
+        certificates = {name: manifest["spec"] for (kind, name), manifest in manifests.items() if kind == "Certificate"}
+        self.assertEqual(certificates["flotilla-ca"]["privateKey"]["rotationPolicy"], "Never")
+        self.assertEqual([name for name, spec in certificates.items() if "flotilla.internal" in spec.get("dnsNames", [])],
+                         ["flotilla-tls-node"])
+        self.assertLessEqual({"server auth", "client auth"}, set(certificates["flotilla-tls-node"]["usages"]))
+        self.assertEqual(manifests["Role", "flotilla-init"]["rules"][0]["verbs"], ["get"])
+
+    def test_monitoring_has_the_alerts_and_the_jobs_that_they_name(self):
+        manifests = render("monitoring.enabled=true", "mirror.from=east")
+        alerts = (DEPLOY / "prometheus/alerts.yml").read_text()
+        self.assertEqual(manifests["PrometheusRule", "flotilla"]["spec"], yaml.safe_load(alerts))
+        label = manifests["ServiceMonitor", "flotilla"]["spec"]["jobLabel"]
+        jobs = [service["metadata"]["labels"][label] for (kind, _), service in manifests.items()
+                if kind == "Service" and any(port["name"] == "metrics" for port in service["spec"]["ports"])]
+        self.assertEqual(len(jobs), 3)
+        for job in jobs:
+            self.assertIn(f'up{{job="{job}"}}', alerts)
+
+
+if __name__ == "__main__":
+    if shutil.which("helm") is None or yaml is None:
+        print("skipped: needs helm and python3-yaml")
+        sys.exit(77)
+    unittest.main(verbosity=2)
