@@ -43,12 +43,17 @@ class RacksTest(unittest.TestCase):
             return [partitions[number].leader for number in range(30)]
 
         self.assertEqual(leaders(), [self.gateways[node_id - 1].broker_id for node_id in preferred])
-        for number in range(30):
-            producer.produce("orders", bytes(10_000), partition=number)
-        self.assertEqual(producer.flush(PATIENCE_S), 0)
-        local, remote = rack_bytes(self.gateways, "flotilla_gateway_rack_bytes_total", "produce")
-        self.assertGreaterEqual(local + remote, 300_000)
-        self.assertLess(remote, local / 2)  # by a hash alone it is twice as much; a first election may choose another leader
+
+        def all_stays_in_its_rack():
+            before = rack_bytes(self.gateways, "flotilla_gateway_rack_bytes_total", "produce")
+            for number in range(30):
+                producer.produce("orders", bytes(10_000), partition=number)
+            self.assertEqual(producer.flush(PATIENCE_S), 0)
+            local, remote = rack_bytes(self.gateways, "flotilla_gateway_rack_bytes_total", "produce")
+            return local - before[0] >= 300_000 and remote == before[1]
+
+        # A gateway learns the leaders from its first responses, and the preferred ones may not lead at first.
+        wait_until("no record crosses racks behind the gateways", all_stays_in_its_rack, timeout_s=90)
 
         self.gateways[0].stop()
         wait_until("the others lead its partitions", lambda: set(leaders()) == {gateway.broker_id for gateway in self.gateways[1:]})

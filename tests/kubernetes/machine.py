@@ -77,6 +77,7 @@ class Machine:
     def __init__(self, folder, image):
         self.folder, self._image = pathlib.Path(folder), image
         self._token = secrets.token_hex(16)
+        self._processes = []  # they end with the namespaces
         self._stopped = threading.Event()
         self._addons = threading.Thread(target=self._run_addons, daemon=True)
 
@@ -109,7 +110,9 @@ class Machine:
 
     def _start(self, program, *arguments):
         with open(self.folder / f"{program}.log", "wb") as log:
-            return subprocess.Popen([program, *arguments], cwd=self.folder, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+            self._processes.append(subprocess.Popen([program, *arguments], cwd=self.folder, stdin=subprocess.DEVNULL, stdout=log,
+                                                    stderr=log))
+        return self._processes[-1]
 
     def _isolate(self):
         for variable in [name for name in os.environ if name.lower().endswith("_proxy")]:

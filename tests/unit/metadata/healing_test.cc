@@ -52,7 +52,7 @@ TEST_F(HealingTest, ANodeWithAnEmptyDiskReplacesItsFormerSelfEvenIfAPartitionIsL
   EXPECT_EQ(ReplacedAfter(0), 0);
   ComeBackEmpty(3, "n3");
   EXPECT_EQ(ReplacedAfter(0), 3);
-  scene_.SetMode(3, NodeMode::kDecommissioning);
+  scene_.Replay({ModeChangeOf(NodeId{3}, NodeMode::kDecommissioning, scene_.now_ms)});
   EXPECT_EQ(ReplacedAfter(0), 0);
 }
 
