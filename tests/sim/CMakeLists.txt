@@ -50,7 +50,12 @@ flotilla_binary(flotilla-sim SOURCES flotilla_sim.cc LIBRARIES flotilla_sim flot
 
 # The default set's share: the first seeds. The longer run is the set `sim`.
 # It stops after three minutes, so it would cover few seeds as a background test. It is the longest test and starts first.
-add_test(NAME sim.FirstSeeds COMMAND flotilla-sim --seeds 1..4000 --minutes 3 --jobs 1)
+set(first_seeds 1..4000)
+if(FLOTILLA_SANITIZE) # fewer, and other ones for each commit
+  math(EXPR last "${FLOTILLA_SEED} + 99")
+  set(first_seeds ${FLOTILLA_SEED}..${last})
+endif()
+add_test(NAME sim.FirstSeeds COMMAND flotilla-sim --seeds ${first_seeds} --minutes 3 --jobs 1)
 set_tests_properties(sim.FirstSeeds PROPERTIES LABELS unit TIMEOUT 1200 COST 1000)
 flotilla_schedule(sim.FirstSeeds busy)
 

@@ -50,7 +50,8 @@ endfunction()
 #
 # One GoogleTest program; each TEST in it becomes a ctest test of its own, and a process of its own. main, GoogleTest and
 # GoogleMock are linked. LABELS defaults to `unit`, the set that runs by default, TIMEOUT to 60 seconds. A folder has one program, because
-# only the sources of one program share a unity unit.
+# only the sources of one program share a unity unit. With a sanitizer, the whole program is one ctest test, because starting a process
+# then takes longer than most tests.
 #
 #   flotilla_test(log_codec_test SOURCES log_codec_test.cc LIBRARIES flotilla_log)
 function(flotilla_test name)
@@ -64,6 +65,12 @@ function(flotilla_test name)
   endif()
   math(EXPR arg_TIMEOUT "${arg_TIMEOUT} * ${timeout_factor}")
   flotilla_test_binary(${name} SOURCES ${arg_SOURCES} LIBRARIES ${arg_LIBRARIES} GTest::gmock_main HEADERS ${arg_HEADERS})
+  if(FLOTILLA_SANITIZE)
+    add_test(NAME ${name} COMMAND ${name} --gtest_brief=1)
+    set_tests_properties(${name} PROPERTIES LABELS "${arg_LABELS}" TIMEOUT 1800)
+    flotilla_schedule(${name} busy)
+    return()
+  endif()
   string(REPLACE ";" "\\;" labels "${arg_LABELS}") # gtest_discover_tests takes a list only when escaped
   gtest_discover_tests(
     ${name}

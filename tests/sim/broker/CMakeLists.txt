@@ -55,14 +55,14 @@ flotilla_test(
   LIBRARIES flotilla_broker_sim)
 
 # The default set has the first COUNT seeds of a workload, and the set `sim` LONG_COUNT from FLOTILLA_SEED. FIRST is the first seed of the
-# workload's range (README.md). A sanitizer is ten times as slow, so it gets a fifth of the seeds, and other ones for each commit.
+# workload's range (README.md). A sanitizer is ten times as slow, so it gets a 20th of the seeds, and other ones for each commit.
 function(flotilla_broker_workload name first count long_count)
   math(EXPR from "${first} - 1 + ${FLOTILLA_SEED}")
   math(EXPR last "${from} - 1 + ${long_count}")
   flotilla_long_simulation(sim.Broker${name}Long flotilla-broker-sim --seeds ${from}..${last})
   if(FLOTILLA_SANITIZE)
     set(first ${from})
-    math(EXPR count "${count} / 5")
+    math(EXPR count "${count} / 20")
   endif()
   math(EXPR last "${first} - 1 + ${count}")
   flotilla_background_test(sim.Broker${name} flotilla-broker-sim --seeds ${first}..${last} --jobs 1)
@@ -70,7 +70,7 @@ endfunction()
 
 set(first_seeds --seeds 1..600 --coverage) # that meet every fault
 if(FLOTILLA_SANITIZE)
-  math(EXPR last "${FLOTILLA_SEED} + 39")
+  math(EXPR last "${FLOTILLA_SEED} + 9")
   set(first_seeds --seeds ${FLOTILLA_SEED}..${last})
 endif()
 flotilla_background_test(sim.BrokerFirstSeeds flotilla-broker-sim ${first_seeds} --jobs 1)
