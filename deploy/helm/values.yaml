@@ -7,6 +7,7 @@ image:
   pullSecrets: [] # names
 
 clusterDomain: cluster.local
+ipv6: false # listen on IPv6 too, which pods without an IPv4 address need
 
 # The init Job sets these at each installation and upgrade. deploy/docs/topic-settings.md lists all.
 clusterSettings:
@@ -78,6 +79,7 @@ mirror: # copies another cluster into this one
 
 backup:
   place: "" # s3://BUCKET/PREFIX, or a directory below /backups; "": no backups
+  endpoint: "" # the URL of an S3-compatible store; default: AWS
   schedule: "17 3 * * *"
   claim: "" # a PersistentVolumeClaim to mount at /backups
   envSecret: "" # a Secret with AWS_ACCESS_KEY_ID and the other variables

@@ -105,6 +105,13 @@ class ChartTest(unittest.TestCase):
             self.assertIn(f"block_cache: {cache}", config)
             self.load.check(self.release)
 
+    def test_the_job_keeps_a_secret_of_the_user(self):
+        own = {**self.release.secret("flotilla-tls-gateway"), "note": b"not from the Job"}
+        self.release.set_secret("own", own)
+        self.release.upgrade("--set=tls.secrets.gateway=own")
+        self.assertEqual(self.release.secret("own"), own)
+        self.release.upgrade()
+
     def test_all_pods_are_deleted_at_once(self):
         self.release.kubectl("delete", "pods", "--all", "--grace-period=1")
 
@@ -116,7 +123,7 @@ class ChartTest(unittest.TestCase):
         self.release.wait_until_healthy()
         self.assertEqual({node["node_id"] for node in self.release.nodes()}, before)
 
-    def test_a_frozen_node_leaves_the_others_ready(self):
+    def test_a_frozen_node_leaves_the_others_ready_and_keeps_them_from_stopping(self):
         pid = pid_of("flotilla-0")
         os.kill(pid, signal.SIGSTOP)
         try:
@@ -126,6 +133,9 @@ class ChartTest(unittest.TestCase):
             eviction = json.dumps({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": "flotilla-1"}})
             with self.assertRaisesRegex(AssertionError, "disruption budget"):
                 kubectl("create", "--raw", "/api/v1/namespaces/east/pods/flotilla-1/eviction", "-f", "-", stdin=eviction)
+            self.release.kubectl("delete", "pod", "--wait=false", "flotilla-2")
+            wait_until("the deleted pod waits", lambda: "waiting until all pods are ready" in self.release.logs())
+            self.load.check(self.release)
         finally:
             os.kill(pid, signal.SIGCONT)
 
@@ -186,7 +196,7 @@ class ChartTest(unittest.TestCase):
         claim = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "backups"},
                  "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}}
         west.kubectl("create", "-f", "-", stdin=json.dumps(claim))
-        values = {"tls": {"source": "secrets"}, "zones": {"label": ""}, "external": {"addresses": [f"{outside}:9092"]},
+        values = {"tls": {"source": "secrets"}, "zones": {"label": ""}, "ipv6": True, "external": {"addresses": [f"{outside}:9092"]},
                   "mirror": {"from": f"flotilla.{self.release.domain}", "secret": "east", "args": ["--topics", "order*"]},
                   "backup": {"place": "/backups/west $(HOME)", "claim": "backups"}}
         manifests = west.helm("template", CHART, *SMALL, f"--set-json={json.dumps(values)}")

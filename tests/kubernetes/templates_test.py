@@ -31,7 +31,8 @@ class TemplatesTest(unittest.TestCase):
     def test_wrong_values_are_named(self):
         for value, said in {"node.replica=5": "replica", "node.replicas=2": "minimum", "external.addresses={kafka.example.org}": "pattern",
                             "node.resources.limits.memory=2GB": "write at least 512Mi", "gateway.resources.limits.memory=100Mi": "100Mi",
-                            "node.resources.limits=null": "node.resources.limits.memory", "backup.place=/backups": "backup.claim"}.items():
+                            "node.resources.limits=null": "node.resources.limits.memory", "backup.place=/backups": "backup.claim",
+                            "backup.place=s3://b,backup.args={--s3-endpoint=http://s3}": "backup.endpoint"}.items():
             with self.subTest(value), self.assertRaisesRegex(AssertionError, f"(?s)Error: .*{said}"):
                 render(value)
 

@@ -12,11 +12,11 @@ plan() { jq -r "$1" $PLAN; }
 # unpack KEY FILE: from the Secret that was read last.
 unpack() { jq -je --arg key "$1" '.data[$key] // error("the Secret has no \($key)") | @base64d' /tmp/response >"$2"; }
 
-# store SECRET FILES HOSTS: FILES.crt and FILES.key are in /tmp/ca.
+# store SECRET FILES HOSTS: FILES.crt and FILES.key are in /tmp/ca. With the label of the release, Argo CD would prune the Secret.
 store() {
   jq -n --arg name "$1" --arg hosts "$3" --rawfile ca /tmp/ca/ca.crt --rawfile crt "/tmp/ca/$2.crt" --rawfile key "/tmp/ca/$2.key" \
-    --slurpfile plan $PLAN '{apiVersion: "v1", kind: "Secret", type: "kubernetes.io/tls",
-      metadata: {name: $name, labels: $plan[0].labels, annotations: {"flotilla/hosts": $hosts}},
+    '{apiVersion: "v1", kind: "Secret", type: "kubernetes.io/tls",
+      metadata: {name: $name, labels: {"app.kubernetes.io/name": "flotilla"}, annotations: {"flotilla/hosts": $hosts}},
       data: {"ca.crt": ($ca | @base64), "tls.crt": ($crt | @base64), "tls.key": ($key | @base64)}}' >/tmp/request
   api "$SECRETS/$1?fieldManager=flotilla-init&force=true" --request PATCH --header 'Content-Type: application/apply-patch+yaml' \
     --data-binary @/tmp/request
@@ -39,12 +39,15 @@ load_ca() {
 }
 
 # A certificate is issued again only if its names have changed. It lasts as long as the CA, so nothing has to renew it.
+# A Secret without the annotation is the user's own, and stays as it is.
 create_certificates() {
   for role in node admin gateway gateway-user; do
     secret=$(plan ".certificates[\"$role\"].secret")
     name=$(plan ".certificates[\"$role\"].name")
     hosts=$(plan ".certificates[\"$role\"].hosts | join(\",\")")
-    if exists "$SECRETS/$secret" && [ "$(jq -r '.metadata.annotations["flotilla/hosts"]' /tmp/response)" = "$hosts" ]; then continue; fi
+    if exists "$SECRETS/$secret"; then
+      [ "$(jq --arg hosts "$hosts" '.metadata.annotations["flotilla/hosts"] | . != null and . != $hosts' /tmp/response)" = true ] || continue
+    fi
     load_ca
     flotilla --quiet cert "$(plan ".certificates[\"$role\"].kind")" "$name" --dir /tmp/ca --days 3650 ${hosts:+--address "$hosts"} >/dev/null
     store "$secret" "$name" "$hosts"

@@ -19,6 +19,9 @@ add_profile() (
 
 case $from in
   kafka://*) [ ! -e /source/kafka.properties ] || set -- --kafka-config /source/kafka.properties "$@" ;;
-  *) add_profile && from=source ;;
+  *)
+    add_profile
+    from=source
+    ;;
 esac
-exec flotilla --profile none mirror run --from "$from" --metrics-listen 0.0.0.0:9655 "$@"
+exec flotilla --profile none mirror run --from "$from" --metrics-listen "$METRICS_LISTEN" "$@"

@@ -6,21 +6,41 @@ exec >/proc/1/fd/2 2>&1 # the pod's log
 # shellcheck source=deploy/helm/files/api.sh
 . /etc/flotilla/api.sh
 
-node=$(flotilla -b 127.0.0.1 --timeout 5s -o json cluster info | jq -e '.node_id | select(. > 0)') || exit 0
+ordinal=${POD##*-}
+unsafe=false
 
-while :; do
+# Sets $replicas and $ready. Fails if the API gives no answer.
+read_stateful_set() {
   if api "/apis/apps/v1/namespaces/$NAMESPACE/statefulsets/${POD%-*}"; then
     replicas=$(jq 'if .metadata.deletionTimestamp then 0 else .spec.replicas end' /tmp/response)
-  elif [ "$status" = 000 ] || [ "$status" -ge 429 ]; then
-    break
+    ready=$(jq '.status.readyReplicas // 0' /tmp/response)
   else
-    replicas=0 # the release is uninstalled
+    replicas=0 # the release is uninstalled, and the service account with it
+    case $status in 401 | 403 | 404) ;; *) return 1 ;; esac
   fi
-  # Fewer than three pods mean that the cluster is being stopped.
-  [ "$replicas" -ge 3 ] || exit 0
-  [ "${POD##*-}" -ge "$replicas" ] || break
-  echo "scaled down to $replicas pods: decommissioning node $node"
-  flotilla node decommission "$node" --yes --watch && exit 0
-  sleep 5
+}
+
+while :; do
+  until read_stateful_set; do
+    [ "$ordinal" -ge 3 ] || { replicas=3 ready=3 && break; } # the first three are never decommissioned
+    sleep 5
+  done
+  [ "$replicas" -ge 3 ] || exit 0 # the cluster is being stopped
+  node=$(flotilla -b 127.0.0.1 --timeout 5s -o json cluster info | jq '.node_id // 0')
+  [ "$node" != 0 ] || exit 0 # it has not joined
+  if [ "$ordinal" -ge "$replicas" ]; then
+    echo "scaled down to $replicas pods: decommissioning this node"
+    [ -n "$node" ] && flotilla node decommission "$node" --yes --watch && exit 0
+    sleep 5
+    continue
+  fi
+  # A node with the only replica of a partition is never safe to stop, so it waits only while another pod is not ready.
+  if $unsafe; then
+    [ "$ready" -lt "$replicas" ] || exit 0
+    echo "not safe to stop: waiting until all pods are ready"
+  fi
+  [ -n "$node" ] || exit 0
+  flotilla node safe-to-stop "$node" --wait --timeout 30s
+  [ $? = 5 ] || exit 0 # it is safe, or there is no quorum to keep
+  unsafe=true
 done
-flotilla node safe-to-stop "$node" --wait --timeout 60s || true

@@ -32,6 +32,11 @@ labels: {{- include "flotilla.labels" (initial .) | nindent 2 }}
 {{- range $i := until 3 }}{{ if $i }},{{ end }}{{ $name }}-{{ $i }}.{{ $name }}.{{ include "flotilla.domain" (first $) }}:{{ last $ }}{{ end -}}
 {{- end }}
 
+{{/* The wildcard address with a port. Takes (list $ PORT). */}}
+{{- define "flotilla.listen" -}}
+{{ ternary "[::]" "0.0.0.0" (first .).Values.ipv6 }}:{{ last . }}
+{{- end }}
+
 {{/* Takes (list $ ROLE). */}}
 {{- define "flotilla.secret" -}}
 {{- get (first .).Values.tls.secrets (last .) | default (printf "%s-tls-%s" (include "flotilla.name" (first .)) (last .)) -}}
@@ -75,7 +80,10 @@ labels: {{- include "flotilla.labels" (initial .) | nindent 2 }}
 {{- $own := dict
   "node" (dict "rejoin_when_removed" true)
   "cluster" (dict "name" (include "flotilla.name" .) "seeds" (include "flotilla.seeds" (list . 9651) | splitList ","))
-  "listen" (dict "client" "0.0.0.0:9650" "peer" "0.0.0.0:9651" "http" "0.0.0.0:9652")
+  "listen" (dict
+    "client" (include "flotilla.listen" (list . 9650))
+    "peer" (include "flotilla.listen" (list . 9651))
+    "http" (include "flotilla.listen" (list . 9652)))
   "tls" (dict "mode" "required" "ca" "/tls/node/ca.crt" "cert" "/tls/node/tls.crt" "key" "/tls/node/tls.key")
   "limits" (dict "inflight_bytes" (printf "%dMiB" $inflight))
   "storage" (dict
@@ -92,11 +100,11 @@ labels: {{- include "flotilla.labels" (initial .) | nindent 2 }}
 {{- $own := dict
   "cluster" (dict "brokers" (include "flotilla.seeds" (list . 9650))
     "ca" "/tls/gateway-user/ca.crt" "cert" "/tls/gateway-user/tls.crt" "key" "/tls/gateway-user/tls.key")
-  "kafka" (dict "listen" "0.0.0.0:9092")
+  "kafka" (dict "listen" (include "flotilla.listen" (list . 9092)))
   "http" (dict "hosts" (include "flotilla.httpHosts" . | fromJsonArray) "request_memory" (printf "%dMiB" (mul 3 $part)) "response_memory" $one)
   "tls" (dict "ca" "/tls/gateway/ca.crt" "cert" "/tls/gateway/tls.crt" "key" "/tls/gateway/tls.key" "client_auth" "none")
   "limits" (dict "request_memory" $one "response_memory" $one)
-  "metrics" (dict "listen" "0.0.0.0:9654") -}}
+  "metrics" (dict "listen" (include "flotilla.listen" (list . 9654))) -}}
 {{- mergeOverwrite $own (deepCopy .Values.gateway.config) | toYaml -}}
 {{- end }}
 

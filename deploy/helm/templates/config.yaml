@@ -8,6 +8,5 @@ data:
       "source" .Values.tls.source
       "ca" (printf "%s-ca" (include "flotilla.name" .))
       "certificates" (include "flotilla.certificates" . | fromJson)
-      "labels" (include "flotilla.selector" (list . "tls") | fromYaml)
       "settings" .Values.clusterSettings | toPrettyJson | nindent 4 }}
   {{- (.Files.Glob "files/*.sh").AsConfig | nindent 2 }}

@@ -71,7 +71,8 @@ spec:
               shift "${POD##*-}"
               set -- --advertise "$1" --set kafka.listener_name=external
               {{- else }}
-              set -- --advertise "$POD.{{ $name }}-gateway-pods.{{ include "flotilla.domain" $ }}:9092" --http 0.0.0.0:9653
+              set -- --advertise "$POD.{{ $name }}-gateway-pods.{{ include "flotilla.domain" $ }}:9092" \
+                --http {{ include "flotilla.listen" (list $ 9653) | quote }}
               {{- end }}
               [ ! -e /zone/name ] || set -- "$@" --set "kafka.rack=$(cat /zone/name)"
               exec flotilla-gateway --config /etc/flotilla/gateway.yaml "$@"

@@ -28,6 +28,7 @@ spec:
           args: {{ include "flotilla.literal" (prepend .Values.mirror.args .Values.mirror.from) }}
           env:
             - {name: HOME, value: /tmp}
+            - {name: METRICS_LISTEN, value: {{ include "flotilla.listen" (list . 9655) | quote }}}
             {{- include "flotilla.adminEnv" . | nindent 12 }}
           ports:
             - {name: metrics, containerPort: 9655}

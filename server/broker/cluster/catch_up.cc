@@ -16,6 +16,8 @@ constexpr raft::Tick kCatchUpCheckTicks = 5;
 constexpr raft::Tick kCatchUpReadTicksMax = 100;
 // Elections after a restart of the whole cluster are over by then.
 constexpr raft::Tick kCatchUpElectionTicks = 200;
+// The other replicas may have a leader that does not reach this node yet, because DNS still has the node's old address.
+constexpr raft::Tick kCatchUpUnreachedTicks = 2400;
 
 const std::vector<ReplicaId>& VotersOf(const metadata::Partition& partition) {
   return partition.movement ? partition.movement->settled : partition.replicas;
@@ -74,12 +76,23 @@ std::string CatchUp::CheckReplicas() {
   return behind == 0 ? "" : std::to_string(behind) + " replicas are catching up";
 }
 
+bool CatchUp::OthersHaveMajority(GroupId group) const {
+  const std::vector<ReplicaId>& voters = VotersOf(*member_.image().FindPartition(group));
+  const auto live = std::ranges::count_if(voters, [this](const ReplicaId& replica) {
+    const metadata::Node* node = member_.image().FindNode(replica.node);
+    return replica.node != member_.self && node != nullptr && node->alive;
+  });
+  return 2 * live > std::ssize(voters);
+}
+
 bool CatchUp::HasCaughtUp(GroupId group) {
   Read& read = reads_[group];
   const raft::RaftCore* core = member_.host.Find(group);
   if (read.done || core == nullptr) return read.done;
   if (!core->fault().ok()) return true;
-  if (!core->leader().valid()) return member_.time.now() >= *confirmed_at_ + kCatchUpElectionTicks;
+  if (!core->leader().valid()) {
+    return member_.time.now() >= *confirmed_at_ + (OthersHaveMajority(group) ? kCatchUpUnreachedTicks : kCatchUpElectionTicks);
+  }
   if (read.asked_at) return false;
   read.asked_at = member_.time.now();
   if (!member_.host.ReadIndex(group, group.value(), *this).ok()) read.asked_at.reset();

@@ -35,6 +35,7 @@ class CatchUp final : private raft::ReadSink {
   bool IsRecoverable(const metadata::Partition& partition) const;
   std::string CheckReplicas();
   // Starts a read if one is due.
+  bool OthersHaveMajority(GroupId group) const;
   bool HasCaughtUp(GroupId group);
   void OnRead(uint64_t token, const Status& status, LogIndex index) override;
 

@@ -3,7 +3,7 @@
 
 #include <array>
 #include <cstdint>
-#include <set>
+#include <map>
 #include <string>
 #include <utility>
 
@@ -25,30 +25,34 @@ class RackTraffic final : public raft::Transport {
   explicit RackTraffic(raft::Transport& network) : network_(network) {}
 
   void Follow(const metadata::Image& image, const std::string& own_rack) {
-    remote_.clear();
-    image.nodes.ForEach([&](NodeId id, const metadata::Shared<metadata::Node>& node) {
-      if (node->description.rack != own_rack) remote_.insert(id);
-    });
+    remote_ = {{NodeId{}, false}};
+    image.nodes.ForEach([&](NodeId id, const metadata::Shared<metadata::Node>& node) { remote_[id] = node->description.rack != own_rack; });
   }
 
   // `leader` is 0 for this node.
   void CountAttempt(NodeId leader, uint64_t produced_bytes, uint64_t fetched_bytes) {
-    bytes_.produce.at(remote_.count(leader)) += produced_bytes;
-    bytes_.fetch.at(remote_.count(leader)) += fetched_bytes;
+    Count(bytes_.produce, leader, produced_bytes);
+    Count(bytes_.fetch, leader, fetched_bytes);
   }
 
   void Send(raft::Channel channel, raft::PeerMessage message) override {
-    uint64_t& sent = bytes_.replication.at(remote_.count(message.to));
+    uint64_t sent = 0;
     for (const raft::Message& part : message.messages) sent += part.bytes();
     for (const raft::SnapshotChunk& chunk : message.chunks) sent += chunk.data.size();
+    Count(bytes_.replication, message.to, sent);
     network_.Send(channel, std::move(message));
   }
 
   const RackBytes& bytes() const { return bytes_; }
 
  private:
+  // A node that is not in the metadata yet has no known rack, and is not counted.
+  void Count(std::array<uint64_t, 2>& counts, NodeId other, uint64_t bytes) {
+    if (const auto known = remote_.find(other); known != remote_.end()) counts.at(known->second ? 1 : 0) += bytes;
+  }
+
   raft::Transport& network_;
-  std::set<NodeId> remote_;
+  std::map<NodeId, bool> remote_;
   RackBytes bytes_;
 };
 
