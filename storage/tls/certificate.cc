@@ -130,6 +130,7 @@ bool Certificate::IsNode() const { return std::find(hosts.begin(), hosts.end(), 
 Result<std::vector<Certificate>> ParseCertificates(const std::string& pem) {
   FLOTILLA_ASSIGN_OR_RETURN(const std::vector<CertificatePtr> read, ReadCertificates(pem));
   std::vector<Certificate> all;
+  all.reserve(read.size());
   for (const CertificatePtr& one : read) all.push_back(Describe(one.get()));
   return all;
 }

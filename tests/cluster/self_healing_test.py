@@ -4,6 +4,7 @@ import unittest
 import urllib.error
 
 from nodes import Cluster, wait_until
+from operations import Operations
 from scene import long_scene, main
 from secured import run_cli, said
 
@@ -66,6 +67,17 @@ class SelfHealingTest(unittest.TestCase):
         nodes[2].start()
         self.wait_until_caught_up(nodes[2])
         self.assertGreater(nodes[2].metric("flotilla_log_bytes_total"), 400 * 100_000)
+
+    def test_a_partition_without_a_leader_does_not_keep_a_node_from_catching_up(self):
+        self.start(5)
+        first = json.loads(self.flotilla("-o", "json", "partition", "list", "orders"))["partitions"][0]["partition"]
+        restarted, *killed = (self.cluster.nodes[replica["node_id"] - 1] for replica in first["replicas"])
+        wait_until("all nodes vote", lambda: len(Operations(self.cluster).voters()) == 5)
+        for node in (restarted, *killed):
+            node.kill()
+        restarted.start()
+        self.wait_until_caught_up(restarted)
+        self.assertNotEqual(run_cli("-b", restarted.address, "cluster", "health").returncode, 0)
 
     @long_scene
     def test_a_dead_node_is_replaced_on_the_others_and_returns_as_a_new_one_that_gets_replicas(self):

@@ -182,7 +182,7 @@ class ChartTest(unittest.TestCase):
 
     def test_a_second_release_by_kubectl_apply_has_given_secrets_a_mirror_backups_and_external_gateways(self):
         west = Release(MACHINE, "west")
-        self.addCleanup(kubectl, "delete", "namespace", "west")
+        self.addCleanup(kubectl, "delete", "namespace", "west", "--timeout=3m")
         outside = f"flotilla-external-0.{west.domain}"
         ca = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
         run(os.environ["FLOTILLA"], "cert", "init", ca)

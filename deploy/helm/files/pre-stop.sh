@@ -14,6 +14,8 @@ read_stateful_set() {
   if api "/apis/apps/v1/namespaces/$NAMESPACE/statefulsets/${POD%-*}"; then
     replicas=$(jq 'if .metadata.deletionTimestamp then 0 else .spec.replicas end' /tmp/response)
     ready=$(jq '.status.readyReplicas // 0' /tmp/response)
+    # A namespace deletes its pods first, and no new one starts there.
+    if api "/api/v1/namespaces/$NAMESPACE" && jq -e .metadata.deletionTimestamp /tmp/response >/dev/null; then replicas=0; fi
   else
     replicas=0 # the release is uninstalled, and the service account with it
     case $status in 401 | 403 | 404) ;; *) return 1 ;; esac

@@ -6,22 +6,24 @@
 {{- range include "flotilla.certificates" . | fromJson }}{{ $secrets = append $secrets .secret }}{{ end }}
 {{- $verbs = list "get" "create" "patch" }}
 {{- end }}
-{{- $rules := dict
-  "init" (dict "apiGroups" (list "") "resources" (list "secrets") "resourceNames" $secrets "verbs" $verbs)
-  "node" (dict "apiGroups" (list "apps") "resources" (list "statefulsets") "resourceNames" (list $name) "verbs" (list "get"))
+{{- $roles := dict
+  "init" (list (dict "apiGroups" (list "") "resources" (list "secrets") "resourceNames" $secrets "verbs" $verbs))
+  "node" (list
+    (dict "apiGroups" (list "apps") "resources" (list "statefulsets") "resourceNames" (list $name) "verbs" (list "get"))
+    (dict "apiGroups" (list "") "resources" (list "namespaces") "resourceNames" (list .Release.Namespace) "verbs" (list "get")))
   "gateway" nil }}
-{{- range $component, $rule := $rules }}
+{{- range $component, $rules := $roles }}
 {{- $metadata := include "flotilla.metadata" (list $ $component (printf "-%s" $component)) }}
 ---
 apiVersion: v1
 kind: ServiceAccount
 metadata: {{- $metadata | nindent 2 }}
-{{- if $rule }}
+{{- if $rules }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata: {{- $metadata | nindent 2 }}
-rules: [{{ toJson $rule }}]
+rules: {{ toJson $rules }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
