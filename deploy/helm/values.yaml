@@ -9,7 +9,8 @@ image:
 clusterDomain: cluster.local
 ipv6: false # listen on IPv6 too, which pods without an IPv4 address need
 
-# The init Job sets these at each installation and upgrade. deploy/docs/topic-settings.md lists all.
+# The init Job sets these, and unsets those that you remove. deploy/docs/topic-settings.md lists all. The defaults of topics have the
+# prefix "topic.", whose dot is escaped on a command line: --set 'clusterSettings.topic\.retention_ms=3d'.
 clusterSettings:
   replace_wiped_nodes: true
   replace_dead_nodes_ms: 1800000
@@ -60,7 +61,7 @@ tls:
   # job: the init Job creates a CA and the certificates. cert-manager: Certificates are created. secrets: you have created the Secrets.
   source: job
   issuerRef: {} # for cert-manager; default: a CA of the chart's own
-  # The Secrets, each with ca.crt, tls.crt and tls.key. Default: RELEASE-tls-node, and so on.
+  # The Secrets, each with ca.crt, tls.crt and tls.key. Default: flotilla-tls-node, and so on.
   secrets:
     node: ""
     gateway: ""
@@ -81,7 +82,7 @@ backup:
   place: "" # s3://BUCKET/PREFIX, or a directory below /backups; "": no backups
   endpoint: "" # the URL of an S3-compatible store; default: AWS
   schedule: "17 3 * * *"
-  claim: "" # a PersistentVolumeClaim to mount at /backups
+  claim: "" # an existing PersistentVolumeClaim to mount at /backups
   envSecret: "" # a Secret with AWS_ACCESS_KEY_ID and the other variables
   args: [] # further arguments of flotilla backup create
   pruneOlderThan: 30d

@@ -112,6 +112,29 @@ class ChartTest(unittest.TestCase):
         self.assertEqual(self.release.secret("own"), own)
         self.release.upgrade()
 
+    def test_a_wrong_setting_fails_the_upgrade_and_a_rollback_unsets_a_new_one(self):
+        retention = r"--set=clusterSettings.topic\.retention_ms=123456789"
+        before = self.release.flotilla("cluster", "config")
+        with self.assertRaisesRegex(AssertionError, "(?i)job.*failed"):
+            self.release.upgrade(retention, "--set=clusterSettings.typo=1")
+        self.assertEqual(self.release.flotilla("cluster", "config"), before)
+        self.release.kubectl("delete", "job", "--all")
+        self.release.upgrade()
+        self.release.upgrade(retention)
+        self.assertNotEqual(self.release.flotilla("cluster", "config"), before)
+        self.release.helm("rollback", "--wait", "--wait-for-jobs")
+        self.assertEqual(self.release.flotilla("cluster", "config"), before)
+
+    def test_a_reinstallation_with_too_few_pods_fails(self):
+        self.release.upgrade("--set=node.replicas=4")
+        self.release.helm("uninstall", "--wait", "--cascade=foreground")
+        with self.assertRaisesRegex(AssertionError, "(?i)job.*failed"):
+            self.release.helm("install", CHART, *SMALL, "--wait", "--wait-for-jobs")
+        self.assertIn("flotilla-3 is in the cluster, but has no pod", self.release.logs())
+        self.release.kubectl("delete", "job", "--all")
+        self.release.upgrade("--set=node.replicas=4")
+        self.release.upgrade()
+
     def test_all_pods_are_deleted_at_once(self):
         self.release.kubectl("delete", "pods", "--all", "--grace-period=1")
 
@@ -134,7 +157,7 @@ class ChartTest(unittest.TestCase):
             with self.assertRaisesRegex(AssertionError, "disruption budget"):
                 kubectl("create", "--raw", "/api/v1/namespaces/east/pods/flotilla-1/eviction", "-f", "-", stdin=eviction)
             self.release.kubectl("delete", "pod", "--wait=false", "flotilla-2")
-            wait_until("the deleted pod waits", lambda: "waiting until all pods are ready" in self.release.logs())
+            wait_until("the deleted pod waits", lambda: "waiting until all nodes are ready" in self.release.logs())
             self.load.check(self.release)
         finally:
             os.kill(pid, signal.SIGCONT)
@@ -182,7 +205,8 @@ class ChartTest(unittest.TestCase):
 
     def test_a_second_release_by_kubectl_apply_has_given_secrets_a_mirror_backups_and_external_gateways(self):
         west = Release(MACHINE, "west")
-        self.addCleanup(kubectl, "delete", "namespace", "west", "--timeout=3m")
+        self.addCleanup(wait_until, "its pods stop with their namespace", lambda: not west.pods("node"))
+        self.addCleanup(kubectl, "delete", "namespace", "west", "--wait=false")
         outside = f"flotilla-external-0.{west.domain}"
         ca = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
         run(os.environ["FLOTILLA"], "cert", "init", ca)

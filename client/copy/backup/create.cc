@@ -108,6 +108,7 @@ class BackupCreator {
   Result<std::vector<TopicKey>> ListTopicKeys(const std::vector<std::string>& patterns) {
     FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::vector<SourceTopic> listed, source_.ListTopics(patterns));
     std::vector<TopicKey> keys;
+    keys.reserve(listed.size());
     for (const SourceTopic& topic : listed) keys.push_back(topic.key);
     return keys;
   }

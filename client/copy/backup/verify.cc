@@ -61,6 +61,7 @@ Result<std::vector<std::string>> BackupsToVerify(ObjectStore& store, const std::
   if (!id.empty()) return std::vector<std::string>{id};
   FLOTILLA_ASSIGN_OR_RETURN_ERROR(const BackupCatalog catalog, ReadBackupCatalog(store));
   std::vector<std::string> ids;
+  ids.reserve(catalog.backups.size() + catalog.damaged.size());
   for (const BackupSummary& summary : catalog.backups) ids.push_back(summary.id);
   for (const DamagedManifest& damaged : catalog.damaged) ids.push_back(damaged.id);
   if (ids.empty()) return BackupNotFound("this location has no backup");

@@ -7,6 +7,7 @@ umask 077
 
 PLAN=/etc/flotilla/init.json
 SECRETS=/api/v1/namespaces/$NAMESPACE/secrets
+APPLIED=/flotilla.chart/settings
 plan() { jq -r "$1" $PLAN; }
 
 # unpack KEY FILE: from the Secret that was read last.
@@ -31,7 +32,7 @@ load_ca() {
     unpack tls.key /tmp/ca/ca.key
   elif exists "$SECRETS/$(plan .certificates.node.secret)"; then
     echo "the Secret $(plan .ca) is missing, and the nodes would not trust a new CA; restore it, or set tls.source=secrets" >&2
-    exit 1
+    exit 2
   else
     flotilla --quiet cert init /tmp/ca >/dev/null
     store "$(plan .ca)" ca ""
@@ -66,7 +67,7 @@ load_admin() {
   unpack tls.key $FLOTILLA_KEY
 }
 
-# retry COMMAND...: until it succeeds. Exit code 2 means a wrong value, which no retry mends.
+# retry COMMAND...: until it succeeds. Exit code 2 means a wrong value, which no retry mends: it fails the Job at once.
 retry() {
   until "$@" >/dev/null; do
     [ $? != 2 ] || exit 2
@@ -75,6 +76,29 @@ retry() {
 }
 
 create_user() { flotilla -o json user list | jq -e --arg name "$1" 'any(.users[]; .name == $name)' || flotilla user create "$1"; }
+
+# Sets all settings or none, and unsets those that only an earlier revision had.
+apply_settings() {
+  flotilla kv put --if-absent $APPLIED '{}' >/dev/null 2>&1 || true
+  flotilla kv get $APPLIED >/tmp/applied || return 1
+  jq -r --slurpfile applied /tmp/applied '.settings | (($applied[0] | keys) - keys | "--unset=\(.[])"),
+    (to_entries[] | "--set=\(.key)=\(.value)")' $PLAN >/tmp/arguments || return 2
+  set --
+  while read -r argument; do set -- "$@" "$argument"; done </tmp/arguments
+  flotilla cluster config --yes "$@" && flotilla kv put $APPLIED "$(plan .settings)"
+}
+
+# Succeeds when the nodes beyond node.replicas have been decommissioned.
+check_nodes() {
+  flotilla -o json node list >/tmp/nodes || return 1
+  jq --argjson replicas "$(plan .replicas)" '[.nodes[] | select(.name | capture("-(?<n>[0-9]+)$").n | tonumber >= $replicas)]' \
+    /tmp/nodes >/tmp/beyond
+  if jq -er '.[] | select(.state == "NODE_STATE_DEAD" and .mode != "NODE_MODE_DECOMMISSIONING")
+    | "\(.name) is in the cluster, but has no pod; raise node.replicas, or run flotilla node remove \(.node_id)"' /tmp/beyond >&2; then
+    return 2
+  fi
+  jq -e 'length == 0' /tmp/beyond
+}
 
 [ "$(plan .source)" != job ] || create_certificates
 load_admin
@@ -86,6 +110,6 @@ retry flotilla acl grant gateway impersonate 'user:*'
 retry flotilla acl grant gateway describe 'topic:*'
 retry flotilla acl grant gateway read,write 'path:/flotilla.gateways/*'
 retry flotilla auth enable
-plan '.settings | to_entries[] | "\(.key)=\(.value)"' >/tmp/settings
-while read -r setting; do retry flotilla cluster config --yes --set "$setting"; done </tmp/settings
+retry apply_settings
+retry check_nodes
 echo "the cluster is set up"

@@ -36,10 +36,10 @@ while :; do
     sleep 5
     continue
   fi
-  # A node with the only replica of a partition is never safe to stop, so it waits only while another pod is not ready.
+  # A node with the only replica of a partition is never safe to stop, so it waits only while another node is down.
   if $unsafe; then
-    [ "$ready" -lt "$replicas" ] || exit 0
-    echo "not safe to stop: waiting until all pods are ready"
+    [ "$ready" -lt "$replicas" ] || flotilla -o json node list | jq -e 'any(.nodes[]; .state == "NODE_STATE_DEAD")' >/dev/null || exit 0
+    echo "not safe to stop: waiting until all nodes are ready"
   fi
   [ -n "$node" ] || exit 0
   flotilla node safe-to-stop "$node" --wait --timeout 30s

@@ -1,6 +1,11 @@
 {{/* The prefix of all names. It is short enough for the pods of every StatefulSet. */}}
 {{- define "flotilla.name" -}}
+{{- if not (regexMatch "^[a-z]" .Release.Name) }}{{ fail "the release name must start with a letter, as the name of a Service must" }}{{ end -}}
 {{- ternary .Release.Name (printf "%s-flotilla" .Release.Name) (contains "flotilla" .Release.Name) | replace "." "-" | trunc 37 | trimSuffix "-" -}}
+{{- end }}
+
+{{- define "flotilla.initSuffix" -}}
+-init-{{ list .Values .Chart.Version .Release.Revision | toJson | sha256sum | trunc 8 }}
 {{- end }}
 
 {{- define "flotilla.domain" -}}

@@ -20,7 +20,7 @@ spec:
           {{- include "flotilla.pod" $ | nindent 10 }}
           containers:
             - name: backup
-              command: [sh, -ec, 'age=$1; shift; flotilla backup create "$@"; flotilla backup prune "$1" --yes --older-than "$age"', sh]
+              command: [sh, -ec, 'age=$1; shift; flotilla backup create --access "$@"; flotilla backup prune "$1" --yes --older-than "$age"', sh]
               args: {{ include "flotilla.literal" (concat (list .pruneOlderThan .place) .args) }}
               env: {{- include "flotilla.adminEnv" $ | nindent 16 }}
                 {{- with .endpoint }}

@@ -8,5 +8,6 @@ data:
       "source" .Values.tls.source
       "ca" (printf "%s-ca" (include "flotilla.name" .))
       "certificates" (include "flotilla.certificates" . | fromJson)
+      "replicas" .Values.node.replicas
       "settings" .Values.clusterSettings | toPrettyJson | nindent 4 }}
   {{- (.Files.Glob "files/*.sh").AsConfig | nindent 2 }}

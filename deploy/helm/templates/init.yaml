@@ -1,9 +1,10 @@
 {{- /* An ordinary resource: a hook would wait for pods that wait for it. A Job cannot be changed, so each change has its own. */}}
-{{- $version := list .Values .Chart.Version .Release.Revision | toJson | sha256sum | trunc 8 }}
 apiVersion: batch/v1
 kind: Job
-metadata: {{- include "flotilla.metadata" (list . "init" (printf "-init-%s" $version)) | nindent 2 }}
+metadata: {{- include "flotilla.metadata" (list . "init" (include "flotilla.initSuffix" .)) | nindent 2 }}
 spec:
+  podFailurePolicy:
+    rules: [{action: FailJob, onExitCodes: {operator: In, values: [2]}}]
   template:
     metadata:
       labels: {{- include "flotilla.labels" (list . "init") | nindent 8 }}
