@@ -130,8 +130,9 @@ class Machine:
             run("mount", "-o", "remount,bind,ro", path)
         for name, value in KERNEL_SETTINGS.items():
             run("mount", "--bind", self._write(name.replace("/", "."), f"{value}\n"), f"/proc/sys/{name}")
-        run("ip", "-batch", "-", stdin=f"link set lo up\nlink add pods up type bridge\naddress add 10.97.0.1/24 dev pods\n"
-                                       f"address add {ADDRESS}/32 dev pods\n")
+        # A bridge without a MAC address takes that of a new port, and the other pods lose their gateway until their ARP entry expires.
+        run("ip", "-batch", "-", stdin="link set lo up\nlink add pods up address 02:00:00:00:00:01 type bridge\n"
+                                       f"address add 10.97.0.1/24 dev pods\naddress add {ADDRESS}/32 dev pods\n")
 
     def _start_runtime(self):
         bridge = {"type": "bridge", "bridge": "pods", "isDefaultGateway": True, "ipam": {"type": "host-local", "subnet": "10.97.0.0/24"}}
