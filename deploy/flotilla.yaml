@@ -156,6 +156,35 @@ storage:
   # directory is created; later changes have no effect. (1 to 100)
   log_families: 32
 
+# The object store of tiered topics. Use the same location on every node.
+tier:
+  # Where tiered topics keep their old records: a bucket, or a directory that all nodes share.
+  # Either must exist. "" disables tiered storage. (s3://BUCKET/PREFIX, an absolute path, or "")
+  location: ""
+  # The URL of the S3 server. "" uses AWS_ENDPOINT_URL, or else AWS. (https://HOST:PORT,
+  # http://HOST:PORT, or "")
+  s3_endpoint: ""
+  # The region of the bucket. "" uses AWS_REGION, or else us-east-1. (letters, digits, '.', '_' and
+  # '-', at most 249, or "")
+  s3_region: ""
+  # The file with the lines AWS_ACCESS_KEY_ID=... and AWS_SECRET_ACCESS_KEY=..., or an AWS
+  # credentials file with a default profile. A changed file takes effect at once. "" uses the
+  # environment variables of these names. (an absolute path, or "")
+  credentials_file: ""
+  # The file with the CA certificate of the S3 server. "" uses AWS_CA_BUNDLE, or else the system's
+  # certificates. (an absolute path, or "")
+  ca_file: ""
+  # The size of the memory cache for records read from the object store, including downloads in
+  # flight. (32MiB to 1TiB)
+  cache: 256MiB
+  # How much this node uploads per second at most. (1MiB to 1TiB)
+  upload_rate: 200MiB
+  # The size at which a partition's waiting records are uploaded as one object. Up to four objects
+  # are in memory. (64KiB to 256MiB)
+  object_size: 32MiB
+  # How long an object stays in the store after its records have expired or were trimmed. (1s to 1d)
+  delete_delay: 10m
+
 # The node's own log messages.
 log:
   # The lowest severity that is logged. (info, warning or error) [reload]

@@ -26,5 +26,6 @@ flotilla_library(
     node/raft_host.cc
     node/snapshot_sender.cc
     node/thread_executor.cc
+    node/thread_pool.cc
   PUBLIC flotilla_raft_core flotilla_log)
 # Designated initializers leave out what keeps its default.

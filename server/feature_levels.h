@@ -58,6 +58,7 @@ inline constexpr Feature kPurgedTopics{9, "A new coordinator of a group or a que
 inline constexpr Feature kKeyOrderAcrossPartitions{9, "A queue keeps the order per key when partitions are added to a topic."};
 inline constexpr Feature kRevisionMin{9, "The setting revision_min: fencing tokens and revisions grow across a restore or a promotion."};
 inline constexpr Feature kSelfHealing{9, "The settings replace_wiped_nodes, replace_dead_nodes_ms and balance_on_join."};
+inline constexpr Feature kTieredStorage{9, "Tiered storage and its settings."};
 
 // Every feature, ordered by level.
 inline constexpr std::array kAll = {kBase,
@@ -92,7 +93,8 @@ inline constexpr std::array kAll = {kBase,
                                     kPurgedTopics,
                                     kKeyOrderAcrossPartitions,
                                     kRevisionMin,
-                                    kSelfHealing};
+                                    kSelfHealing,
+                                    kTieredStorage};
 
 inline constexpr uint32_t kLowestLevel = kAll.front().level;
 inline constexpr uint32_t kHighestLevel = kAll.back().level;

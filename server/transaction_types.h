@@ -7,10 +7,7 @@
 
 namespace flotilla {
 
-// Identifies one transaction: its coordinator's partition of system/coordinators in the top 8 bits, and 56 random bits. Every message about
-// a transaction has its id, so a delayed message cannot affect another transaction. 0 means "none".
-using TransactionId = StrongId<struct TransactionIdTag>;
-
+// A TransactionId has its coordinator's partition of system/coordinators in the top 8 bits, and 56 random bits.
 inline constexpr unsigned kTransactionIdRandomBits = 56;
 
 // `coordinator` is below 128, so that the id is a positive int64.

@@ -1,5 +1,6 @@
 # base and log hold the vocabulary and the contracts; rocks and memory are the two implementations; tls has keys and
-# certificates. Only rocks sees RocksDB, and nobody through its headers.
+# certificates; objects reaches object stores, and tier has the formats of tiered storage.
+# Only rocks sees RocksDB, and nobody through its headers.
 flotilla_library(
   flotilla_base
   SOURCES base/clock.cc base/crc32c.cc base/ids.cc base/status.cc
@@ -13,11 +14,13 @@ flotilla_library(
   PRIVATE ${FLOTILLA_LZ4} ${FLOTILLA_ZSTD})
 flotilla_library(
   flotilla_log
-  SOURCES log/entry_codec.cc log/log_store.cc log/task_check.cc
+  SOURCES log/batch_header.cc log/entry_codec.cc log/log_store.cc log/task_check.cc
   PUBLIC flotilla_base)
 
 add_subdirectory(tls)
 if(NOT FLOTILLA_CLIENT_ONLY)
   add_subdirectory(memory)
+  add_subdirectory(objects)
   add_subdirectory(rocks)
+  add_subdirectory(tier)
 endif()

@@ -21,6 +21,7 @@ flotilla_library(
           console_command.cc
           consume_command.cc
           copy_options.cc
+          export_command.cc
           files.cc
           group_commands.cc
           group_consume.cc
@@ -35,6 +36,7 @@ flotilla_library(
           kv_commands.cc
           lock_commands.cc
           mirror_commands.cc
+          mirror_host.cc
           mirror_metrics.cc
           mirror_text.cc
           move_commands.cc
@@ -65,6 +67,8 @@ flotilla_library(
           session.cc
           signals.cc
           table.cc
+          tier_commands.cc
+          tier_place.cc
           topic_commands.cc
           topic_delete_command.cc
           topic_mode_command.cc

@@ -22,10 +22,6 @@
 namespace flotilla::cli {
 namespace {
 
-constexpr Duration kBackupProgressInterval = std::chrono::milliseconds(200);
-// In a pipe or a log, a shorter operation shows no progress.
-constexpr Duration kBackupLogInterval = std::chrono::seconds(5);
-
 // Values are checked while the command line is parsed.
 struct BackupArguments {
   BackupPlace place;
@@ -50,49 +46,6 @@ struct BackupArguments {
     return {.bytes_per_second = static_cast<uint64_t>(ParseBytes(rate).value_or(0)), .wait = *ParseDuration(wait)};
   }
 };
-
-// Shows the progress and the notices of one operation.
-class BackupDisplay {
- public:
-  explicit BackupDisplay(Session& session) : session_(session) {}
-  ~BackupDisplay() { session_.EndProgress(); }
-  BackupDisplay(const BackupDisplay&) = delete;
-  BackupDisplay& operator=(const BackupDisplay&) = delete;
-
-  // Valid as long as the display.
-  copy::BackupObserver observer() {
-    return {.interrupted = [this] { return session_.interrupted(); },
-            .on_progress = [this](const copy::BackupProgress& progress) { Show(progress); },
-            .on_notice =
-                [this](const std::string& text) {
-                  session_.EndProgress();
-                  session_.Say(text);
-                }};
-  }
-
- private:
-  void Show(const copy::BackupProgress& progress) {
-    const MonotonicTime now = clock_.Now();
-    const Duration interval = session_.err_is_terminal() ? kBackupProgressInterval : kBackupLogInterval;
-    const bool completes_bar = shown_ != started_ && progress.offsets_done == progress.offsets_total;
-    if (session_.json() || (now - shown_ < interval && !completes_bar)) return;
-    shown_ = now;
-    session_.ShowProgress(CopyProgressText({.offsets_done = progress.offsets_done,
-                                            .offsets_total = progress.offsets_total,
-                                            .bytes = progress.bytes,
-                                            .elapsed = now - started_}));
-  }
-
-  Session& session_;
-  const SystemClock clock_{};
-  const MonotonicTime started_ = clock_.Now();
-  MonotonicTime shown_ = started_;
-};
-
-int FailBackup(Session& session, const client::Error& error) {
-  const int code = session.Fail(error);
-  return error.reason() == "INTERRUPTED" ? kExitInterrupted : code;
-}
 
 client::Result<copy::RecoveryTimes> ListBackupRecoveries(client::Client& cluster) {
   FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto partitions, copy::ListPartitionDetails(cluster, std::nullopt));
@@ -119,7 +72,7 @@ client::Result<copy::BackupSummary> BackUpCluster(Session& session, client::Clie
                                                   copy::CreateBackupOptions options) {
   options.list_recoveries = [&cluster] { return ListBackupRecoveries(cluster); };
   options.list_committing = [&cluster] { return copy::ListCommittingTransactions(cluster); };
-  return copy::CreateBackup(*copy::NewFlotillaSource(cluster), store, cluster.clock(), options, BackupDisplay(session).observer());
+  return copy::CreateBackup(*copy::NewFlotillaSource(cluster), store, cluster.clock(), options, CopyDisplay(session).observer());
 }
 
 // OK if nothing is damaged.
@@ -139,7 +92,7 @@ int RunBackupCreate(Session& session, copy::ObjectStore& store, const BackupArgu
                      .full = arguments.full,
                      .limits = arguments.limits(),
                      .list_leaderless = [&session] { return ListLeaderlessPartitions(session.client()); }});
-  if (!summary.ok()) return FailBackup(session, summary.error().Prefixed("no backup was created"));
+  if (!summary.ok()) return FailCopy(session, summary.error().Prefixed("no backup was created"));
   if (summary->topics.empty()) session.Say("warning: the backup has no topic; check the cluster and this user's grants");
   PrintCreatedBackup(session, *summary);
   if (!summary->unavailable.empty()) return kExitPartial;  // the metrics stay those of the last complete backup
@@ -161,9 +114,8 @@ int RunBackupList(Session& session, copy::ObjectStore& store, const BackupArgume
 }
 
 int RunBackupVerify(Session& session, copy::ObjectStore& store, const BackupArguments& arguments) {
-  const client::Result<copy::BackupVerification> result =
-      copy::VerifyBackups(store, arguments.backup_id, BackupDisplay(session).observer());
-  if (!result.ok()) return FailBackup(session, result.error());
+  const client::Result<copy::BackupVerification> result = copy::VerifyBackups(store, arguments.backup_id, CopyDisplay(session).observer());
+  if (!result.ok()) return FailCopy(session, result.error());
   PrintBackupVerification(session, *result);
   if (!result->damaged.empty()) return session.Fail(BackupDamageError(*result));
   return result->backups.back().unavailable.empty() ? kExitOk : kExitPartial;
@@ -179,8 +131,8 @@ int RunBackupPrune(Session& session, copy::ObjectStore& store, const BackupArgum
   if (!plan.ok()) return session.Fail(plan.error());
   if (!arguments.dry_run && !(plan->backups.empty() && plan->files.empty())) {
     if (!session.Confirm("deletes " + PrunePlanText(*plan) + " permanently", "prune")) return kExitUsage;
-    plan = copy::PruneBackups(store, clock, plan->backups, BackupDisplay(session).observer());
-    if (!plan.ok()) return FailBackup(session, plan.error());
+    plan = copy::PruneBackups(store, clock, plan->backups, CopyDisplay(session).observer());
+    if (!plan.ok()) return FailCopy(session, plan.error());
   }
   PrintPrunePlan(session, *plan, arguments.dry_run);
   for (const std::string& problem : plan->unusable) session.Say("warning: " + problem);
@@ -197,8 +149,8 @@ int RunOffsetRestore(Session& session, copy::ObjectStore& store, const BackupArg
       .backup = {.backup_id = arguments.backup_id, .topics = arguments.topics, .dry_run = arguments.dry_run},
       .groups = arguments.groups,
       .confirm = confirm};
-  const auto report = copy::RestoreOffsets(store, *copy::NewFlotillaSink(session.client()), options, BackupDisplay(session).observer());
-  if (!report.ok()) return report.error().reason() == "NOT_CONFIRMED" ? kExitUsage : FailBackup(session, report.error());
+  const auto report = copy::RestoreOffsets(store, *copy::NewFlotillaSink(session.client()), options, CopyDisplay(session).observer());
+  if (!report.ok()) return report.error().reason() == "NOT_CONFIRMED" ? kExitUsage : FailCopy(session, report.error());
   PrintRestoreReport(session, *report, arguments.dry_run);
   return report->unavailable.empty() ? kExitOk : kExitPartial;
 }
@@ -222,8 +174,8 @@ int RunBackupRestore(Session& session, copy::ObjectStore& store, const BackupArg
                                      .limits = arguments.limits(),
                                      .dry_run = arguments.dry_run};
   const client::Result<copy::RestoreReport> report =
-      copy::RestoreBackup(store, *copy::NewFlotillaSink(session.client()), clock, options, BackupDisplay(session).observer());
-  if (!report.ok()) return FailBackup(session, report.error());
+      copy::RestoreBackup(store, *copy::NewFlotillaSink(session.client()), clock, options, CopyDisplay(session).observer());
+  if (!report.ok()) return FailCopy(session, report.error());
   PrintRestoreReport(session, *report, arguments.dry_run);
   return report->unavailable.empty() ? kExitOk : kExitPartial;
 }
@@ -232,7 +184,7 @@ using BackupAction = int (*)(Session&, copy::ObjectStore&, const BackupArguments
 
 int RunInBackupPlace(Session& session, BackupAction action, const BackupArguments& arguments) {
   const SystemClock clock{};
-  const client::Result<std::unique_ptr<copy::ObjectStore>> store = OpenBackupPlace(arguments.place, session.timeout(), clock);
+  const client::Result<std::unique_ptr<copy::ObjectStore>> store = OpenBackupPlace(arguments.place, session, clock);
   return store.ok() ? action(session, **store, arguments) : session.Fail(store.error());
 }
 
@@ -310,14 +262,14 @@ void AddBackupRestoreCommand(Command parent, Session& session) {
 
 client::Result<std::string> SaveTopics(Session& session, client::Client& cluster, const std::vector<std::string>& topics,
                                        const std::string& place) {
-  const client::Result<std::unique_ptr<copy::ObjectStore>> store = OpenBackupPlace({.place = place}, session.timeout(), cluster.clock());
+  const client::Result<std::unique_ptr<copy::ObjectStore>> store = OpenBackupPlace({.place = place}, session, cluster.clock());
   if (!store.ok()) return store.error();
   FLOTILLA_ASSIGN_OR_RETURN_ERROR(const copy::BackupSummary summary,
                                   BackUpCluster(session, cluster, **store, {.topics = topics, .keys = false, .full = true}));
   if (const std::string missing = copy::FindUnmatchedPattern(topics, summary.topics); !missing.empty()) {
     return copy::BackupNotFound("topic " + missing + " was deleted during the backup");
   }
-  const client::Result<copy::BackupVerification> result = copy::VerifyBackups(**store, summary.id, BackupDisplay(session).observer());
+  const client::Result<copy::BackupVerification> result = copy::VerifyBackups(**store, summary.id, CopyDisplay(session).observer());
   if (!result.ok()) return result.error();
   if (client::Error error = BackupDamageError(*result); !error.ok()) return error;
   return summary.id;

@@ -4,6 +4,7 @@
 #include <memory>
 #include <string>
 
+#include "client/cli/session.h"
 #include "client/copy/backup/object_store.h"
 
 namespace flotilla::cli {
@@ -13,7 +14,7 @@ struct BackupPlace {
   std::string s3_endpoint = {};  // overrides the environment
 };
 
-// Reads the AWS variables for S3, and sends no request yet. `clock` outlives the result. INVALID_ARGUMENT.
-client::Result<std::unique_ptr<copy::ObjectStore>> OpenBackupPlace(const BackupPlace& place, Duration timeout, const Clock& clock);
+// Reads the AWS variables for S3, and sends no request yet. References outlive the result. INVALID_ARGUMENT.
+client::Result<std::unique_ptr<copy::ObjectStore>> OpenBackupPlace(const BackupPlace& place, const Session& session, const Clock& clock);
 
 }  // namespace flotilla::cli

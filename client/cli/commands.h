@@ -33,6 +33,8 @@ void AddLockCommands(Command app, Session& session);
 void AddKvCommands(Command app, Session& session);
 void AddBackupCommands(Command app, Session& session);
 void AddMirrorCommands(Command app, Session& session);
+void AddTierCommands(Command app, Session& session);
+void AddExportCommand(Command app, Session& session);
 void AddPerfCommands(Command app, Session& session);
 void AddConsoleCommand(Command app, Session& session);
 void AddCallCommand(Command app, Session& session);

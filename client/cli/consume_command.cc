@@ -146,10 +146,10 @@ int Consume(Session& session, const ConsumeOptions& options) {
       end(0);
       const client::Error timeout(client::ErrorCode::kDeadlineExceeded, client::reasons::kNoLeader, client::Retry::kSafe,
                                   "no record came within --timeout, and the end is not reached; a partition may have no leader, "
-                                  "or an open transaction (see `flotilla transaction list`)");
+                                  "an open transaction (see `flotilla transaction list`), or an object store that fails");
       const bool uncommitted = options.isolation == client::IsolationLevel::kReadUncommitted;
       const client::Error cause = uncommitted ? timeout : WithOpenTransaction(session, timeout, options.topic, partitions);
-      const int code = session.Fail(WithLeaderlessPartitions(session, cause, options.topic));
+      const int code = session.Fail(WithLeaderlessPartitions(session, WithStoreFailure(session, cause), options.topic));
       return records > 0 ? kExitPartial : code;
     }
     switch (event->kind) {

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <chrono>
 
+#include "client/cli/exit_codes.h"
 #include "client/cli/profiles.h"
 #include "client/text/text.h"
 #include "flotilla/v1/security.pb.h"
@@ -11,6 +12,9 @@ namespace flotilla::cli {
 namespace {
 
 constexpr int64_t kCopyBarWidth = 20;
+constexpr Duration kCopyProgressInterval = std::chrono::milliseconds(200);
+// In a pipe or a log, a shorter operation shows no progress.
+constexpr Duration kCopyLogInterval = std::chrono::seconds(5);
 
 client::Result<client::ClientOptions> ProfileClusterOptions(Session& session, const std::string& name, const Profile& profile) {
   client::ClientOptions options{.brokers = profile.brokers,
@@ -65,6 +69,34 @@ std::string CopyProgressText(const CopyProgress& progress) {
   const auto rate = static_cast<int64_t>(seconds > 0 ? static_cast<double>(progress.bytes) / seconds : 0);
   return "[" + std::string(filled, '#') + std::string(static_cast<size_t>(kCopyBarWidth) - filled, '.') + "] " + std::to_string(percent) +
          "% " + ByteText(static_cast<int64_t>(progress.bytes)) + " " + ByteText(rate) + "/s";
+}
+
+copy::BackupObserver CopyDisplay::observer() {
+  return {.interrupted = [this] { return session_.interrupted(); },
+          .on_progress = [this](const copy::BackupProgress& progress) { Show(progress); },
+          .on_notice =
+              [this](const std::string& text) {
+                session_.EndProgress();
+                session_.Say(text);
+              }};
+}
+
+void CopyDisplay::Show(const copy::BackupProgress& progress) {
+  const MonotonicTime now = clock_.Now();
+  const Duration interval = session_.err_is_terminal() ? kCopyProgressInterval : kCopyLogInterval;
+  const bool completes_bar = shown_ != started_ && progress.offsets_done == progress.offsets_total;
+  if (session_.json() || (now - shown_ < interval && !completes_bar)) return;
+  shown_ = now;
+  session_.ShowProgress(CopyProgressText({.offsets_done = progress.offsets_done,
+                                          .offsets_total = progress.offsets_total,
+                                          .bytes = progress.bytes,
+                                          .elapsed = now - started_}));
+}
+
+int FailCopy(Session& session, const client::Error& error) {
+  const int code = session.Fail(error);
+  const bool cut_short = error.reason() == "STORE_FAILED" && session.interrupted();
+  return cut_short || error.reason() == "INTERRUPTED" ? kExitInterrupted : code;
 }
 
 }  // namespace flotilla::cli

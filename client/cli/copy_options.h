@@ -1,10 +1,11 @@
-// What the commands `mirror` and `backup` share.
+// What the commands `mirror`, `backup`, `tier` and `export` share.
 #pragma once
 
 #include <cstdint>
 #include <string>
 
 #include "client/cli/session.h"
+#include "client/copy/backup/job_runner.h"
 
 namespace flotilla::cli {
 
@@ -23,5 +24,28 @@ struct CopyProgress {
 };
 // A progress bar with percent, bytes and rate, for Session::ShowProgress.
 std::string CopyProgressText(const CopyProgress& progress);
+
+// Shows the progress and the notices of one operation.
+class CopyDisplay {
+ public:
+  explicit CopyDisplay(Session& session) : session_(session) {}
+  ~CopyDisplay() { session_.EndProgress(); }
+  CopyDisplay(const CopyDisplay&) = delete;
+  CopyDisplay& operator=(const CopyDisplay&) = delete;
+
+  // Valid as long as the display.
+  copy::BackupObserver observer();
+
+ private:
+  void Show(const copy::BackupProgress& progress);
+
+  Session& session_;
+  const SystemClock clock_{};
+  const MonotonicTime started_ = clock_.Now();
+  MonotonicTime shown_ = started_;
+};
+
+// Session::Fail, with the exit code of an interrupt for INTERRUPTED.
+int FailCopy(Session& session, const client::Error& error);
 
 }  // namespace flotilla::cli

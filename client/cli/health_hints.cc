@@ -32,7 +32,8 @@ void ReportHealthProblems(Session& session) {
 void ReportHealthProblemsAfter(Session& session, const client::Error& error) {
   const bool health_may_explain = error.reason() == client::reasons::kOutcomeUnknown || error.reason() == client::reasons::kTimedOut ||
                                   error.reason() == client::reasons::kNoLeader || error.reason() == client::reasons::kClosed ||
-                                  error.reason() == client::reasons::kBufferFull || error.reason() == client::reasons::kDeadlineExceeded;
+                                  error.reason() == client::reasons::kBufferFull || error.reason() == client::reasons::kDeadlineExceeded ||
+                                  error.reason() == "STORE_UNAVAILABLE";
   if (health_may_explain) ReportHealthProblems(session);
 }
 
@@ -69,6 +70,18 @@ client::Error WithLeaderlessPartitions(Session& session, const client::Error& er
   if (error.code() != client::ErrorCode::kDeadlineExceeded || session.interrupted()) return error;
   const std::string leaderless = LeaderlessPartitionsText(session, topic.empty() ? std::set<std::string>() : std::set{topic});
   return leaderless.empty() ? error : error.Prefixed(leaderless);
+}
+
+client::Error WithStoreFailure(Session& session, const client::Error& timeout) {
+  v1::GetHealthResponse health;
+  if (timeout.reason() != client::reasons::kNoLeader ||
+      !session.Call(v1::GetHealthRequest(), &health, {.timeout = std::chrono::seconds(2)}).ok())
+    return timeout;
+  for (const v1::HealthProblem& problem : health.problems()) {
+    if (!problem.kind().starts_with("TIER")) continue;
+    return client::Error(timeout.code(), "STORE_UNAVAILABLE", timeout.retry(), "no record came within --timeout; " + problem.message());
+  }
+  return timeout;
 }
 
 client::Error WithOpenTransaction(Session& session, const client::Error& timeout, const std::string& topic,

@@ -25,6 +25,9 @@ std::string IncompleteQueueText(Session& session, const v1::GetQueueResponse& qu
 // Adds to a timeout which partitions of `topic` have no leader; of all topics if `topic` is empty. Other errors are returned unchanged.
 client::Error WithLeaderlessPartitions(Session& session, const client::Error& error, const std::string& topic);
 
+// Replaces the timeout of a read if health says that tiered storage fails. Other errors are returned unchanged.
+client::Error WithStoreFailure(Session& session, const client::Error& timeout);
+
 // Replaces the timeout of a read to the end if an open transaction holds back one of `partitions` of `topic`; any partition if
 // `partitions` is empty. Otherwise returns `timeout` unchanged.
 client::Error WithOpenTransaction(Session& session, const client::Error& timeout, const std::string& topic,

@@ -1,22 +1,20 @@
 // `mirror`: copies topics from another cluster, and fails over to the copies.
-#include <unistd.h>
-
 #include <algorithm>
-#include <array>
 #include <chrono>
 #include <fstream>
 #include <memory>
 #include <optional>
-#include <thread>
 #include <utility>
 
 #include "client/cli/backup_commands.h"
 #include "client/cli/commands.h"
 #include "client/cli/copy_options.h"
 #include "client/cli/exit_codes.h"
+#include "client/cli/mirror_host.h"
 #include "client/cli/mirror_metrics.h"
 #include "client/cli/mirror_text.h"
 #include "client/cli/session.h"
+#include "client/cli/tier_place.h"
 #include "client/copy/clusters.h"
 #include "client/copy/mirror/compare.h"
 #include "client/copy/mirror/resolve.h"
@@ -30,18 +28,16 @@ namespace flotilla::cli {
 namespace {
 
 constexpr std::string_view kMirrorKafkaScheme = "kafka://";
+constexpr char kMirrorFromHelp[] = "The source: a profile, HOST:PORT,..., kafka://HOST:PORT, or its object store as s3://... or /PATH";
 constexpr uint16_t kMirrorMetricsPort = 9655;
 // Longer rounds would make `mirror status` report a healthy mirror as stale.
 constexpr Duration kMirrorIntervalMax = std::chrono::seconds(30);
-constexpr Duration kMirrorInterruptCheck = std::chrono::milliseconds(20);
-// Session::Confirm has reported the refusal already.
-constexpr std::string_view kMirrorNotConfirmed = "NOT_CONFIRMED";
-constexpr std::string_view kMirrorInterrupted = "INTERRUPTED";
 
 struct MirrorLine {
   std::string from;
   std::string to;
   std::string kafka_config;
+  TierPlace store;  // its location is `from`
   std::vector<std::string> topics;
   std::vector<std::string> groups;
   bool access = false;
@@ -66,45 +62,11 @@ client::Error MirrorUsage(const std::string& message) {
   return client::Error(client::ErrorCode::kInvalidArgument, "USAGE", client::Retry::kNever, message);
 }
 
-int FailMirror(Session& session, const client::Error& error) {
-  session.EndProgress();
-  if (error.reason() == kMirrorNotConfirmed) return kExitUsage;
-  if (error.reason() != kMirrorInterrupted) return session.Fail(error);
-  session.Say("interrupted; run the command again to finish");
-  return kExitInterrupted;
-}
-
-client::Error PauseMirror(const Session& session, Duration duration) {
-  const MonotonicTime end = SystemClock().Now() + duration;
-  while (!session.interrupted()) {
-    const Duration left = end - SystemClock().Now();
-    if (left <= Duration::zero()) return {};
-    std::this_thread::sleep_for(std::min(left, kMirrorInterruptCheck));
-  }
-  return client::Error(client::ErrorCode::kCancelled, kMirrorInterrupted, client::Retry::kSafe, "interrupted");
-}
-
-std::string MirrorProcessName() {
-  std::array<char, 256> name{};
-  return std::string(::gethostname(name.data(), name.size() - 1) == 0 ? name.data() : "") + ":" + std::to_string(::getpid());
-}
-
 // The clusters that a command line names.
 class MirrorClusters {
  public:
-  // `timestamps`: log lines begin with the time.
-  MirrorClusters(Session& session, bool timestamps)
-      : session_(session),
-        host_{.clock = clock_,
-              .name = MirrorProcessName(),
-              .log =
-                  [&session, timestamps](const std::string& text) {
-                    session.EndProgress();
-                    session.Say(timestamps ? TimeText(SystemClock().WallMillis()) + " " + text : text);
-                  },
-              .pause = [&session](Duration duration) { return PauseMirror(session, duration); }} {}
+  MirrorClusters(Session& session, bool timestamps) : session_(session), host_(MirrorHostOf(session, clock_, timestamps)) {}
 
-  // Connects to nothing yet.
   client::Error Open(const MirrorLine& line) {
     if (line.to.starts_with(kMirrorKafkaScheme)) return MirrorUsage("--to must be a Flotilla cluster; to copy to Kafka, use MirrorMaker");
     if (!line.kafka_config.empty() && !line.from_kafka()) return MirrorUsage("--kafka-config needs --from kafka://HOST:PORT");
@@ -112,6 +74,10 @@ class MirrorClusters {
     if (!line.to.empty()) to = ClusterOptions(session_, line.to);
     if (!to.ok()) return to.error().Prefixed("--to");
     sink_.emplace(*to);
+    if (NamesStore(line.from)) return OpenStore(line);
+    if (!line.store.cluster_id.empty() || !line.store.store.s3_endpoint.empty()) {
+      return MirrorUsage("--cluster-id and --s3-endpoint need --from with s3://BUCKET/PREFIX or a directory");
+    }
     if (line.from.empty()) return {};
     if (line.from_kafka()) return OpenKafka(line);
     const auto from = ClusterOptions(session_, line.from);
@@ -127,6 +93,19 @@ class MirrorClusters {
   const copy::MirrorHost& host() const { return host_; }
 
  private:
+  client::Error OpenStore(const MirrorLine& line) {
+    if (line.promotes || line.failback)
+      return MirrorUsage("--from must be a cluster; promote the copies of an object store without --from");
+    if (line.access || !line.groups.empty())
+      return MirrorUsage("an object store has no users and no groups; leave out --access and --groups");
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::string own_id, sink_->sink().ClusterId());
+    TierPlace place = line.store;
+    place.store.place = line.from;
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(store_, OpenedTier::Open(session_, place, {.cluster = {.excluded = own_id}}));
+    link_.emplace(copy::Link{.source = store_->source(), .source_site = nullptr, .sink_site = *sink_, .host = host_});
+    return {};
+  }
+
   client::Error OpenKafka(const MirrorLine& line) {
     copy::KafkaOptions options{.bootstrap_servers = line.from.substr(kMirrorKafkaScheme.size()),
                                .timeout = session_.timeout(),
@@ -153,20 +132,9 @@ class MirrorClusters {
   std::optional<copy::Site> sink_;
   std::optional<copy::Site> source_;
   std::unique_ptr<copy::Source> kafka_;
+  std::unique_ptr<OpenedTier> store_;
   std::optional<copy::Link> link_;
 };
-
-copy::Mirror::Observer MirrorProgressBar(Session& session) {
-  return [&session, start = SystemClock().Now()](const copy::MirrorState& state) {
-    int64_t lag = 0;
-    for (const copy::CopyStatus& topic : state.topics) lag += topic.state() == mirror::v1::COPY_STATE_COPYING ? topic.lag_records() : 0;
-    if (lag + state.copied.offsets == 0) return;
-    session.ShowProgress(CopyProgressText({.offsets_done = state.copied.offsets,
-                                           .offsets_total = state.copied.offsets + lag,
-                                           .bytes = state.copied.bytes,
-                                           .elapsed = SystemClock().Now() - start}));
-  };
-}
 
 // With --yes the consequence is still shown: it may say what is lost.
 copy::Confirmation MirrorConfirmation(Session& session, const std::string& word) {
@@ -360,7 +328,7 @@ void AddMirrorTransactionOptions(Command command, MirrorLine& line) {
 }
 
 void AddMirrorRunOptions(Command command, MirrorLine& line) {
-  command.AddOption("--from", line.from, "The source: a profile, HOST:PORT,..., or kafka://HOST:PORT").ValueName("CLUSTER").Required();
+  command.AddOption("--from", line.from, kMirrorFromHelp).ValueName("CLUSTER").Required();
   AddMirrorDestination(command, line);
   AddMirrorPatterns(command, "--topics", line.topics, "Topics to copy, such as 'orders*'; default: all");
   AddMirrorPatterns(command, "--groups", line.groups, "Groups and queues whose offsets and state are copied; default: all");
@@ -381,6 +349,7 @@ void AddMirrorRunOptions(Command command, MirrorLine& line) {
   command.AddOption("--metrics-listen", line.metrics_listen, "Serve /metrics for Prometheus at this address; default: none")
       .ValueName("HOST:PORT");
   AddMirrorKafkaConfig(command, line);
+  AddTierPlaceOptions(command, line.store);
 }
 
 }  // namespace
@@ -405,15 +374,17 @@ void AddMirrorCommands(Command app, Session& session) {
         .ValueName("CLUSTER");
     AddMirrorPatterns(command, "--topics", line.topics, "Topics to show; default: all copies");
     AddMirrorKafkaConfig(command, line);
+    AddTierPlaceOptions(command, line.store);
   }
   {
     auto [command, line] =
         add("verify", "Compare the records and committed offsets at both clusters; exit code 9 if they differ", VerifyMirror);
-    command.AddOption("--from", line.from, "The source: a profile, HOST:PORT,..., or kafka://HOST:PORT").ValueName("CLUSTER").Required();
+    command.AddOption("--from", line.from, kMirrorFromHelp).ValueName("CLUSTER").Required();
     AddMirrorDestination(command, line);
     AddMirrorPatterns(command, "--topics", line.topics, "Topics to compare; default: all copies");
     AddMirrorPatterns(command, "--groups", line.groups, "Groups whose committed offsets are compared; default: all");
     AddMirrorKafkaConfig(command, line);
+    AddTierPlaceOptions(command, line.store);
   }
   {
     auto [command, line] = add("promote", "Make copies writable", PromoteMirror);

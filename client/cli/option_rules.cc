@@ -44,6 +44,7 @@ constexpr std::array kRuleExceptions = {
     RuleException{"group skip", "--save", kNonEmptyBytes},
     RuleException{"backup create", "--metrics-file", kNonEmptyBytes},
     RuleException{"mirror resolve", "--save", kNonEmptyBytes},
+    RuleException{"export", "--format", {}},
     RuleException{"", "COMMAND", kAnyBytes},
     RuleException{"", "--format", kAnyBytes},
     RuleException{"", "--prefix", kAnyText},

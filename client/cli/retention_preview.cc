@@ -127,7 +127,7 @@ void EstimatePartition(Session& session, const v1::PartitionDetails& details, co
   if (!details.leader_answered()) ++estimate->partitions_unknown;
   const int64_t records = details.high_watermark() - details.log_start_offset();
   if (records <= 0) return;
-  const int64_t bytes = details.size_bytes();
+  const int64_t bytes = std::max(details.size_bytes(), details.tier().stored_bytes());
   const auto scaled = [](int64_t whole, int64_t part, int64_t of) {
     return static_cast<int64_t>(static_cast<double>(whole) * static_cast<double>(part) / static_cast<double>(of));
   };

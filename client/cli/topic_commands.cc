@@ -142,7 +142,7 @@ std::string KeptText(const v1::ListPartitionsResponse& partitions, int64_t now_m
   int64_t oldest_ms = 0;
   int64_t next_ms = 0;
   for (const v1::PartitionDetails& details : partitions.partitions()) {
-    bytes += details.size_bytes();
+    bytes += std::max(details.size_bytes(), details.tier().stored_bytes());
     const auto earlier = [](int64_t a, int64_t b) { return a == 0 || (b != 0 && b < a) ? b : a; };
     oldest_ms = earlier(oldest_ms, details.oldest_append_time_ms());
     next_ms = earlier(next_ms, details.next_expiry_time_ms());
@@ -166,6 +166,20 @@ void PrintOpenTransactions(Session& session, const v1::ListPartitionsResponse& p
     if (details.open_transaction_count() > 1) session.out() << "; " << details.open_transaction_count() << " transactions are open";
     session.out() << "\n";
   }
+}
+
+void PrintTieredLogs(Session& session, const v1::ListPartitionsResponse& partitions) {
+  if (std::ranges::none_of(partitions.partitions(), &v1::PartitionDetails::has_tier)) return;
+  Table table({"PARTITION", "LOCAL_START", "UPLOADED_END", "IN_STORE", "WAITING", "PROBLEM"});
+  for (const v1::PartitionDetails& details : partitions.partitions()) {
+    const v1::TieredLog& tier = details.tier();
+    if (!details.has_tier()) continue;
+    table.Add({std::to_string(details.partition().partition()), std::to_string(tier.local_start_offset()),
+               std::to_string(tier.uploaded_end_offset()), ByteText(tier.stored_bytes()),
+               tier.waiting_ms() == 0 ? "" : SpanText(tier.waiting_ms()), Excerpt(tier.problem(), tier.problem().size())});
+  }
+  session.out() << "\ntiered: SIZE is that of the local log, and records before LOCAL_START are read from the object store\n";
+  table.Print(session.out());
 }
 
 int Describe(Session& session, const TopicOptions& options) {
@@ -207,6 +221,7 @@ int Describe(Session& session, const TopicOptions& options) {
                details.leader_answered() ? ByteText(details.size_bytes()) : ""});
   }
   table.Print(session.out());
+  PrintTieredLogs(session, partitions);
   PrintOpenTransactions(session, partitions);
   session.out() << KeptText(partitions, SystemClock().WallMillis()) << "\n\n";
   PrintConfig(session, config.entries());

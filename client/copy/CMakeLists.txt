@@ -1,5 +1,4 @@
-# Mirror, backup and restore. Only the CLI links this, so libcurl and librdkafka stay out of the C++ client and the daemon.
-find_library(FLOTILLA_CURL curl REQUIRED)       # libcurl4-openssl-dev
+# Mirror, backup and restore. Only the CLI links this, so librdkafka stays out of the C++ client and the daemon.
 find_library(FLOTILLA_RDKAFKA rdkafka REQUIRED) # librdkafka-dev
 
 # The stored formats. They are no API, so they are not in proto/.
@@ -37,13 +36,16 @@ set(mirror_sources mirror/compare.cc mirror/decisions.cc mirror/hidden_consumers
     mirror/offset_sync.cc mirror/promote.cc mirror/queue_sync.cc mirror/resolve.cc mirror/site.cc mirror/status.cc mirror/topic_copier.cc)
 
 # backup/
-set(backup_sources backup_plan.cc backup_reader.cc backup_writer.cc catalog.cc create.cc directory_store.cc format.cc job_runner.cc
-                   object_store.cc prune.cc restore.cc restore_choice.cc restore_offsets.cc s3_protocol.cc s3_store.cc store_lock.cc verify.cc)
+set(backup_sources backup_plan.cc backup_reader.cc backup_writer.cc catalog.cc create.cc format.cc job_runner.cc
+                   object_store.cc prune.cc restore.cc restore_choice.cc restore_offsets.cc store_lock.cc verify.cc)
 list(TRANSFORM backup_sources PREPEND backup/)
+
+set(tier_sources tier/tier_catalog.cc tier/tier_source.cc tier/tier_verify.cc)
+set(export_sources export/export.cc export/parquet_writer.cc)
 
 flotilla_library(
   flotilla_copy
-  SOURCES ${engine_sources} ${flotilla_sources} ${kafka_sources} ${mirror_sources} ${backup_sources}
+  SOURCES ${engine_sources} ${flotilla_sources} ${kafka_sources} ${mirror_sources} ${backup_sources} ${tier_sources} ${export_sources}
   HEADERS light
-  PUBLIC flotilla_client flotilla_messages flotilla_copy_formats
-  PRIVATE flotilla_kafka_topic_configs flotilla_tls ${FLOTILLA_CURL} ${FLOTILLA_RDKAFKA})
+  PUBLIC flotilla_client flotilla_messages flotilla_copy_formats flotilla_objects flotilla_tier_format
+  PRIVATE flotilla_kafka_topic_configs flotilla_tls ${FLOTILLA_RDKAFKA})

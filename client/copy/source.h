@@ -1,5 +1,5 @@
-// Where topics are copied from: a Flotilla cluster, a Kafka cluster or a backup. Every call has a timeout. One thread at a time; a Reader
-// may run on another. A call that a source cannot serve fails with UNSUPPORTED.
+// Where topics are copied from: a Flotilla cluster, a Kafka cluster or an object store. Every call has a timeout. One thread at a time; a
+// Reader may run on another. A call that a source cannot serve fails with UNSUPPORTED.
 #pragma once
 
 #include <cstdint>
@@ -21,6 +21,12 @@ namespace flotilla::copy {
 inline constexpr char kMirrorRoot[] = "/flotilla.mirror";
 // The setting of a dead-letter topic. SourceTopic::config has it only for those, because older clusters do not know it.
 inline constexpr char kDeadLettersOfConfig[] = "dead_letters_of";
+
+// SourceTopic::config has the settings of tiered storage only if they are not the defaults. A copy gets them when it is created, if its
+// cluster has an object store. Afterwards they are that cluster's own.
+inline bool IsTieringConfig(const std::string& name) {
+  return name == "tiering" || name.starts_with("local_retention_") || name == "upload_interval_ms";
+}
 
 struct SourceTopic {
   TopicKey key;
@@ -80,6 +86,10 @@ class Source {
   virtual Error CheckMayDescribeQueue(const std::string& queue) = 0;
   // By partition, and not older than the call. An error of one partition fails the call.
   virtual Result<std::vector<PartitionOffsets>> ListOffsets(const SourceTopic& topic) = 0;
+  // By partition: an offset before which every record has an earlier timestamp.
+  virtual Result<std::vector<int64_t>> OffsetsAtTime(const SourceTopic& topic, int64_t /*timestamp_ms*/) {
+    return std::vector<int64_t>(static_cast<size_t>(topic.partition_count));
+  }
   // By partition: the ReadFrom::read_since_ms of a read that starts now. At least 1 in a compacted topic of a Flotilla cluster, else 0.
   virtual Result<std::vector<int64_t>> ReadSince(const SourceTopic& topic) = 0;
   // The committed offsets in `topics` of the groups that match. Pending offsets of transactions are not included.

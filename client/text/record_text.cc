@@ -112,6 +112,15 @@ client::Error CheckJsonObject(std::string_view line) {
   return Invalid("invalid JSON from character " + std::to_string(error->position + 1) + " on: " + Excerpt(line.substr(error->position)));
 }
 
+Json HeaderArray(const client::RecordCursor& record, size_t truncate_bytes, bool* truncated) {
+  Json headers = Json::array();
+  for (const client::HeaderView& header : record.Headers()) {
+    headers.push_back({{"key", std::string(header.key)},
+                       {"value", header.value_is_null ? Json(nullptr) : BytesJson(header.value, truncate_bytes, truncated)}});
+  }
+  return headers;
+}
+
 }  // namespace
 
 client::Result<RecordFormat> RecordFormat::Parse(std::string_view text) {
@@ -170,18 +179,17 @@ std::string RecordJson(std::string_view topic, int32_t partition, const client::
       {"topic", std::string(topic)}, {"partition", partition}, {"offset", record.offset()}, {"timestamp_ms", record.timestamp_ms()}};
   json["key"] = BytesJson(record.key(), truncate_bytes, &truncated);
   json["value"] = BytesJson(record.value(), truncate_bytes, &truncated);
-  if (record.headers_count() > 0) {
-    json["headers"] = Json::array();
-    for (const client::HeaderView& header : record.Headers()) {
-      json["headers"].push_back({{"key", std::string(header.key)},
-                                 {"value", header.value_is_null ? Json(nullptr) : BytesJson(header.value, truncate_bytes, &truncated)}});
-    }
-  }
+  if (record.headers_count() > 0) json["headers"] = HeaderArray(record, truncate_bytes, &truncated);
   if (truncated) {
     json["truncated"] = true;
     json["value_size"] = record.value().value_or("").size();
   }
   return EscapeLineSeparators(json.dump(-1, ' ', false, Json::error_handler_t::replace));
+}
+
+std::string HeadersJson(const client::RecordCursor& record) {
+  bool truncated = false;
+  return HeaderArray(record, SIZE_MAX, &truncated).dump(-1, ' ', false, Json::error_handler_t::replace);
 }
 
 client::Result<OwnedRecord> ParseRecordJson(std::string_view line) {

@@ -38,6 +38,8 @@ class RecordFormat {
 // Without a newline. A key, value or header value longer than `truncate_bytes` is cut, text at a character boundary, and the object gains
 // "truncated":true and "value_size".
 std::string RecordJson(std::string_view topic, int32_t partition, const client::RecordCursor& record, size_t truncate_bytes = SIZE_MAX);
+// The array "headers" of that object.
+std::string HeadersJson(const client::RecordCursor& record);
 
 // A record to be written, with memory of its own.
 struct OwnedRecord {

@@ -181,12 +181,14 @@ def running_node(flotillad: str, flotilla: str) -> Iterator[Node]:
         for arguments in (["init", folder], ["node", "node", "--dir", folder], ["client", "admin", "--dir", folder]):
             subprocess.run([flotilla, "cert", *arguments], env=ENVIRONMENT, check=True, capture_output=True)
         os.mkdir(f"{folder}/data")
+        os.mkdir(f"{folder}/tier")
         config = pathlib.Path(folder, "flotilla.yaml")
         config.write_text(json.dumps({
             "node": {"data_dir": f"{folder}/data"},
             "cluster": {"name": "reference", "bootstrap": "single"},
             "listen": {"client": client, "peer": peer, "http": http},
             "tls": {"mode": "required", "ca": f"{folder}/ca.crt", "cert": f"{folder}/node.crt", "key": f"{folder}/node.key"},
+            "tier": {"location": f"{folder}/tier"},
             "log": {"level": "error"},
         }))
         process = stack.enter_context(subprocess.Popen([flotillad, "--config", config], env=ENVIRONMENT))

@@ -123,6 +123,9 @@ flotilla_library(
     routing/authorizer.cc
     routing/call_board.cc
     routing/retry.cc
+    tier/store_cleanup.cc
+    tier/store_marker.cc
+    tier/tier_service.cc
     transactions/commit_handler.cc
     transactions/coordinator_client.cc
     transactions/describe_transaction.cc

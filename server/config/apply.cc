@@ -58,6 +58,13 @@ class Applier {
     return Status();
   }
 
+  Status operator()(const LocationKey& kind) const {
+    const bool known = std::ranges::any_of(kind.prefixes, [this](std::string_view prefix) { return text().starts_with(prefix); });
+    if (!text().empty() && (!known || text().size() > kPathBytesMax)) return Wrong("use " + key_.Range());
+    kind.field(config_) = text();
+    return Status();
+  }
+
   Status operator()(const ListenKey& kind) const {
     const Result<Address> parsed = ParseAddress(text());
     if (!parsed.ok()) return Wrong(parsed.status().message());

@@ -95,6 +95,19 @@ struct StorageConfig {
   bool operator==(const StorageConfig&) const = default;
 };
 
+struct TierConfig {
+  std::string location;  // "": no tiered storage
+  std::string s3_endpoint;
+  std::string s3_region;
+  std::string credentials_file;
+  std::string ca_file;
+  uint64_t cache_bytes = 0;
+  uint64_t upload_rate_bytes = 0;
+  uint64_t object_bytes = 0;
+  Duration delete_delay{};
+  bool operator==(const TierConfig&) const = default;
+};
+
 struct LogConfig {
   LogLevel level = LogLevel::kInfo;
   LogTarget to = LogTarget::kStderr;
@@ -112,6 +125,7 @@ struct Config {
   GrpcConfig grpc;
   RaftConfig raft;
   StorageConfig storage;
+  TierConfig tier;
   LogConfig log;
   bool operator==(const Config&) const = default;
 };

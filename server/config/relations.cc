@@ -35,6 +35,7 @@ class RelationCheck {
     CheckLimits();
     CheckTimes();
     CheckStorage();
+    CheckTier();
     CheckLog();
     return std::move(findings_);
   }
@@ -170,6 +171,15 @@ class RelationCheck {
     Refuse("storage", "wal_max",
            "storage.wal_max is " + FormatSize(storage.wal_bytes_max) + "; use at least storage.write_buffer, " +
                FormatSize(storage.write_buffer_bytes) + ", which would never be filled");
+  }
+
+  void CheckTier() {
+    const TierConfig& tier = config_.tier;
+    if ((tier.location + "/").starts_with(config_.node.data_dir + "/")) {
+      Refuse("tier", "location", "tier.location is inside node.data_dir; use a bucket, or a directory that all nodes share");
+    }
+    if (tier.s3_endpoint.empty() || tier.location.starts_with("s3://")) return;
+    Refuse("tier", "s3_endpoint", "tier.s3_endpoint is set, and tier.location is not a bucket; write s3://BUCKET/PREFIX there");
   }
 
   void CheckLog() {

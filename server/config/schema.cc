@@ -28,6 +28,7 @@ constexpr std::array kSections = {
     Section{"grpc", "Keepalive of streams and connections."},
     Section{"raft", "Leader election. Use the same values on every node."},
     Section{"storage", "The storage engine under node.data_dir."},
+    Section{"tier", "The object store of tiered topics. Use the same location on every node."},
     Section{"log", "The node's own log messages."},
 };
 
@@ -36,6 +37,8 @@ constexpr std::array<std::string_view, 3> kTlsModes = {"off", "optional", "requi
 constexpr std::array<std::string_view, 3> kClientAuths = {"none", "optional", "required"};
 constexpr std::array<std::string_view, 3> kLogLevels = {"info", "warning", "error"};
 constexpr std::array<std::string_view, 2> kLogTargets = {"stderr", "file"};
+constexpr std::array<std::string_view, 2> kStorePrefixes = {"s3://", "/"};
+constexpr std::array<std::string_view, 2> kUrlPrefixes = {"https://", "http://"};
 
 constexpr std::array kKeys = {
     Key{.section = "node",
@@ -278,6 +281,56 @@ constexpr std::array kKeys = {
         .help = "The number of RocksDB column families that partitions are spread over. It is fixed when the data directory is "
                 "created; later changes have no effect."},
 
+    Key{.section = "tier",
+        .name = "location",
+        .kind =
+            LocationKey{[](Config& c) -> std::string& { return c.tier.location; }, kStorePrefixes, "s3://BUCKET/PREFIX, an absolute path"},
+        .default_text = "",
+        .help = "Where tiered topics keep their old records: a bucket, or a directory that all nodes share. Either must exist. \"\" "
+                "disables tiered storage."},
+    Key{.section = "tier",
+        .name = "s3_endpoint",
+        .kind =
+            LocationKey{[](Config& c) -> std::string& { return c.tier.s3_endpoint; }, kUrlPrefixes, "https://HOST:PORT, http://HOST:PORT"},
+        .default_text = "",
+        .help = "The URL of the S3 server. \"\" uses AWS_ENDPOINT_URL, or else AWS."},
+    Key{.section = "tier",
+        .name = "s3_region",
+        .kind = NameKey{[](Config& c) -> std::string& { return c.tier.s3_region; }, false},
+        .default_text = "",
+        .help = "The region of the bucket. \"\" uses AWS_REGION, or else us-east-1."},
+    Key{.section = "tier",
+        .name = "credentials_file",
+        .kind = PathKey{[](Config& c) -> std::string& { return c.tier.credentials_file; }, false},
+        .default_text = "",
+        .help = "The file with the lines AWS_ACCESS_KEY_ID=... and AWS_SECRET_ACCESS_KEY=..., or an AWS credentials file with a default "
+                "profile. A changed file takes effect at once. \"\" uses the environment variables of these names."},
+    Key{.section = "tier",
+        .name = "ca_file",
+        .kind = PathKey{[](Config& c) -> std::string& { return c.tier.ca_file; }, false},
+        .default_text = "",
+        .help = "The file with the CA certificate of the S3 server. \"\" uses AWS_CA_BUNDLE, or else the system's certificates."},
+    Key{.section = "tier",
+        .name = "cache",
+        .kind = SizeKey{[](Config& c) -> uint64_t& { return c.tier.cache_bytes; }, 32 * kMiB, kTiB},
+        .default_text = "256MiB",
+        .help = "The size of the memory cache for records read from the object store, including downloads in flight."},
+    Key{.section = "tier",
+        .name = "upload_rate",
+        .kind = SizeKey{[](Config& c) -> uint64_t& { return c.tier.upload_rate_bytes; }, kMiB, kTiB},
+        .default_text = "200MiB",
+        .help = "How much this node uploads per second at most."},
+    Key{.section = "tier",
+        .name = "object_size",
+        .kind = SizeKey{[](Config& c) -> uint64_t& { return c.tier.object_bytes; }, 64 * limits::kKiB, 256 * kMiB},
+        .default_text = "32MiB",
+        .help = "The size at which a partition's waiting records are uploaded as one object. Up to four objects are in memory."},
+    Key{.section = "tier",
+        .name = "delete_delay",
+        .kind = DurationKey{[](Config& c) -> Duration& { return c.tier.delete_delay; }, 1s, 24h},
+        .default_text = "10m",
+        .help = "How long an object stays in the store after its records have expired or were trimmed."},
+
     Key{.section = "log",
         .name = "level",
         .kind = ChoiceKey{kLogLevels, [](Config& c, size_t i) { c.log.level = static_cast<LogLevel>(i); }},
@@ -402,6 +455,7 @@ std::string Key::Range() const {
       return std::string("letters, digits, '.', '_' and '-', at most 249") + (k.required ? "" : ", or \"\"");
     }
     std::string operator()(const PathKey& k) const { return k.required ? "an absolute path" : "an absolute path, or \"\""; }
+    std::string operator()(const LocationKey& k) const { return std::string(k.forms) + ", or \"\""; }
     std::string operator()(const ListenKey&) const { return "host:port"; }
     std::string operator()(const OptionalListenKey&) const { return "host:port, or \"\""; }
     std::string operator()(const OptionalTargetKey&) const { return "host:port, or \"\""; }

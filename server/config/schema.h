@@ -45,6 +45,12 @@ struct PathKey {
   std::string& (*field)(Config&);
   bool required;
 };
+// A text that begins with one of `prefixes`, or "".
+struct LocationKey {
+  std::string& (*field)(Config&);
+  std::span<const std::string_view> prefixes;
+  std::string_view forms;  // for people
+};
 // Where to listen. Port 0 is any free one, where a node can do with that (relations.h).
 struct ListenKey {
   Address& (*field)(Config&);
@@ -66,8 +72,8 @@ struct ChoiceKey {
   void (*set)(Config&, size_t choice);
 };
 
-using KeyKind = std::variant<CountKey, SizeKey, DurationKey, BoolKey, NameKey, PathKey, ListenKey, OptionalListenKey, OptionalTargetKey,
-                             TargetListKey, ChoiceKey>;
+using KeyKind = std::variant<CountKey, SizeKey, DurationKey, BoolKey, NameKey, PathKey, LocationKey, ListenKey, OptionalListenKey,
+                             OptionalTargetKey, TargetListKey, ChoiceKey>;
 
 struct Key {
   std::string_view section;  // "limits"

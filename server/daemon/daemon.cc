@@ -19,6 +19,7 @@
 #include "server/daemon/metrics.h"
 #include "server/daemon/node_security.h"
 #include "server/daemon/node_state_file.h"
+#include "server/daemon/node_tier.h"
 #include "server/daemon/removed_node.h"
 #include "server/daemon/ticker.h"
 #include "server/errors/refusal.h"
@@ -117,6 +118,7 @@ class RunningNode final : public Daemon {
   std::string admin_reset_;
   size_t connections_max_ = 0;
   std::unique_ptr<NodeSecurity> security_;  // before all that connects
+  std::optional<NodeTier> tier_;
   std::unique_ptr<NodeStateFile> file_;
   std::unique_ptr<rpc::GrpcPeerNetwork> network_;
   std::unique_ptr<broker::Broker> broker_;
@@ -143,6 +145,8 @@ Status RunningNode::Open(const std::function<void(const std::string&)>& progress
   Result<std::unique_ptr<NodeSecurity>> security = NodeSecurity::Start(config_, clock_);
   if (!security.ok()) return security.status();
   security_ = *std::move(security);
+  FLOTILLA_ASSIGN_OR_RETURN(std::unique_ptr<objects::Store> objects, OpenTierStore(config_.tier, clock_));
+  if (objects != nullptr) tier_.emplace(std::move(objects));
   if (config_.node.rejoin_when_removed) FLOTILLA_RETURN_IF_ERROR(EraseIfRemoved(config_.node.data_dir));
   progress("starting: reading the store in " + config_.node.data_dir);
   FLOTILLA_RETURN_IF_ERROR(OpenStore());
@@ -206,6 +210,7 @@ broker::BrokerOptions RunningNode::BrokerOptionsOf() const {
   options.streams.stall = config_.limits.consumer_stall;
   options.connections_max = connections_max_;
   options.secret_number = Seed;
+  options.tier = TierOptionsOf(config_.tier);
   options.warnings = [this] { return security_->Warnings(); };
   options.disk = {.slow_sync = config_.storage.slow_sync,
                   .slow_for = config_.storage.slow_for,
@@ -238,7 +243,8 @@ Status RunningNode::StartBroker() {
                                                                         .file = *file_,
                                                                         .network = *network_,
                                                                         .clock = clock_,
-                                                                        .passwords = &passwords_},
+                                                                        .passwords = &passwords_,
+                                                                        .tier = tier_ ? &tier_->surroundings() : nullptr},
                                              Random(Seed()));
   sink_.Set(*broker_);
   FLOTILLA_RETURN_IF_ERROR(OnExecutor([this] { return broker_->Start(); }));
@@ -336,6 +342,7 @@ void RunningNode::Stop(Duration grace, const std::function<bool()>& hurry) {
   if (peer_server_ != nullptr) peer_server_->Stop();
   if (network_ != nullptr) network_->Stop();
   if (ticker_ != nullptr) ticker_->Stop();
+  if (tier_) tier_->Stop();
   passwords_.Stop();
   workers_.Stop();
   readers_.Stop();

@@ -13,7 +13,9 @@
 
 #include "server/config/schema.h"
 #include "server/daemon/node_security.h"
+#include "server/daemon/node_tier.h"
 #include "server/rpc/listener.h"
+#include "storage/objects/stores.h"
 #include "storage/tls/revocation.h"
 
 namespace flotilla {
@@ -47,6 +49,7 @@ class MachineCheck {
       Add("log", "dir", config_.log.dir, CheckDirectory(config_.log.dir), "create it, owned by the user that runs flotillad");
     }
     CheckDataDirectory();
+    CheckTier();
     CheckListener("client", config_.listen.client);
     CheckListener("peer", config_.listen.peer);
     if (config_.listen.http) CheckListener("http", *config_.listen.http);
@@ -75,6 +78,28 @@ class MachineCheck {
       if (!check.problem.empty()) check.problem = "is in a directory that " + check.problem;
     }
     Add("node", "data_dir", path, check, "correct the path, or mount its disk");
+  }
+
+  // A directory that is missing is only a warning, because a node serves its local logs without the store.
+  void CheckTier() {
+    const config::TierConfig& tier = config_.tier;
+    const SystemClock clock;
+    Status opened = OpenTierStore(tier, clock).status();
+    if (opened.ok() && !tier.credentials_file.empty()) opened = objects::ReadCredentials(tier.credentials_file).status();
+    if (!opened.ok()) {
+      const bool denied = !tier.credentials_file.empty() && ::access(tier.credentials_file.c_str(), R_OK) != 0 && errno == EACCES;
+      // The service may have credentials in its environment that this process lacks.
+      const bool from_environment = tier.credentials_file.empty() && opened.message().find("AWS_") != std::string_view::npos;
+      findings_.push_back(
+          {.warning = denied || from_environment, .section = "tier", .name = "location", .text = std::string(opened.message())});
+    }
+    const std::string problem = tier.location.starts_with('/') ? CheckDirectory(tier.location).problem : "";
+    if (problem.empty()) return;
+    findings_.push_back(
+        {.warning = true,
+         .section = "tier",
+         .name = "location",
+         .text = "tier.location is " + tier.location + ", which " + problem + "; tiering waits until it is mounted and writable"});
   }
 
   void CheckListener(std::string_view name, const config::Address& address) {

@@ -54,6 +54,7 @@ struct Arguments {
   bool dev = false;
   std::string dev_directory;
   std::optional<uint16_t> dev_port;
+  std::string dev_tier;
   bool gateway = false;
   DevGatewayOptions gateway_options;
   std::string verify;
@@ -291,6 +292,15 @@ int Run(const config::LoadedConfig& loaded, const sigset_t& signals, const std::
   return gateway_status.ok() ? EXIT_SUCCESS : ReportFailure(gateway_status);
 }
 
+// Creates the directory.
+Result<std::string> DevTierLocation(const std::string& given) {
+  if (given.empty() || given.find("://") != std::string::npos) return given;
+  std::error_code error;
+  std::filesystem::create_directories(given, error);
+  if (error) return Status(Reason::kDirectoryUnusable, "--dev-tier " + given + ": " + error.message());
+  return std::filesystem::absolute(given, error).string();
+}
+
 int RunDev(const Arguments& arguments, config::Environment environment, const sigset_t& signals) {
   struct sigaction hangup{};
   Dev dev{.directory = arguments.dev_directory,
@@ -301,6 +311,9 @@ int RunDev(const Arguments& arguments, config::Environment environment, const si
     const Result<std::string> program = FindGatewayProgram();
     if (!program.ok()) return ReportFailure(program.status());
   }
+  const Result<std::string> tier = DevTierLocation(arguments.dev_tier);
+  if (!tier.ok()) return ReportFailure(tier.status());
+  if (!tier->empty()) environment.variables["FLOTILLA_TIER__LOCATION"] = *tier;
   if (dev.temporary) {
     std::string pattern = (std::filesystem::temp_directory_path() / "flotilla-dev-XXXXXX").string();
     if (mkdtemp(pattern.data()) == nullptr) {
@@ -354,6 +367,9 @@ int Main(int argc, char** argv) {
   app.add_option("--dev-directory", arguments.dev_directory, "With --dev: keep the data here instead of in a temporary directory");
   app.add_option("--dev-port", arguments.dev_port, "With --dev: the client port, or 0 for a free one; the other ports are then free ones; default: 9650")
       ->type_name("PORT")
+      ->needs(dev);
+  app.add_option("--dev-tier", arguments.dev_tier, "With --dev: the directory in which tiered topics keep their old records")
+      ->type_name("DIR")
       ->needs(dev);
   DeclareGatewayOptions(app, dev, arguments);
   CLI::App& verify =

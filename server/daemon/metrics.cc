@@ -166,6 +166,27 @@ void CollectTransactions(const broker::TransactionCounters& transactions, http::
   }
 }
 
+void CollectTier(const broker::TierCounters& tier, http::MetricWriter& writer) {
+  writer.Gauge("flotilla_tier_store_usable", "1 if this node has recently read the cluster's marker from the object store, else 0.", {},
+               tier.store_usable ? 1 : 0);
+  const tier::StoreCounters& store = tier.store;
+  for (const auto& [operation, count] :
+       {std::pair{"get", store.reads}, {"put", store.writes}, {"list", store.lists}, {"delete", store.deletes}}) {
+    writer.Counter("flotilla_tier_requests_total", "Number of requests to the object store, without retries and the marker's.",
+                   {{"operation", operation}}, Number(count));
+  }
+  writer.Counter("flotilla_tier_request_failures_total", "Number of these requests that failed.", {}, Number(store.failures));
+  writer.Counter("flotilla_tier_uploaded_bytes_total", "Bytes written to the object store.", {}, Number(store.written_bytes));
+  writer.Counter("flotilla_tier_downloaded_bytes_total", "Bytes read from the object store.", {}, Number(store.read_bytes));
+  writer.Gauge("flotilla_tier_cache_bytes", "Bytes in the cache for reads from the object store.", {}, Number(tier.cache_bytes));
+  writer.Gauge("flotilla_tier_stored_bytes", "Bytes of records in the object store, of the partitions that this node leads.", {},
+               Number(tier.stored_bytes));
+  writer.Gauge("flotilla_tier_failing_partitions", "Number of partitions led by this node whose uploads, evictions or deletions fail.", {},
+               Number(tier.failing_partitions));
+  writer.Gauge("flotilla_tier_upload_wait_seconds", "The longest time that records have been waiting for their upload, in seconds.", {},
+               std::chrono::duration<double>(tier.longest_wait).count());
+}
+
 void CollectRacks(const broker::RackBytes& bytes, http::MetricWriter& writer) {
   for (const auto& [traffic, counts] : {std::pair{"produce", bytes.produce}, {"fetch", bytes.fetch}, {"replication", bytes.replication}}) {
     for (const auto& [rack, count] : {std::pair{"local", counts[0]}, {"remote", counts[1]}}) {
@@ -310,6 +331,7 @@ void NodeMetrics::CollectBroker(http::MetricWriter& writer) const {
   CollectQueues(*counters->queues, writer);
   CollectLocks(counters->locks, writer);
   CollectTransactions(counters->transactions, writer);
+  if (counters->tier) CollectTier(*counters->tier, writer);
   CollectHeldBack(*counters->logs, writer);
 }
 

@@ -40,7 +40,7 @@ const v1::ErrorTraits& TraitsOf(v1::ErrorReason reason) {
 }
 
 std::optional<Reason> BaseReasonByName(std::string_view name) {
-  for (int i = 1; i <= static_cast<int>(Reason::kCancelled); ++i) {
+  for (int i = 1; i <= static_cast<int>(kLastReason); ++i) {
     if (ReasonName(static_cast<Reason>(i)) == name) return static_cast<Reason>(i);
   }
   return std::nullopt;
@@ -127,6 +127,7 @@ int64_t DefaultRetryAfterMs(v1::ErrorReason reason) {
     case v1::ERROR_REASON_NOT_INITIALIZED: return 1'000;      // somebody has to do something
     case v1::ERROR_REASON_TOO_MANY_STREAMS: return 1'000;     // others have to leave
     case v1::ERROR_REASON_SLOW_CONSUMER: return 1'000;        // nobody waits for it
+    case v1::ERROR_REASON_STORE_UNAVAILABLE: return 500;      // a failed download is repeated after a second
     case v1::ERROR_REASON_DISK_FULL: return 5'000;            // retention, or an operator
     default: return 0;
   }

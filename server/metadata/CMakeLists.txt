@@ -54,6 +54,7 @@ flotilla_library(
           request_memory.cc
           deleted_topics.cc
           survivors.cc
+          tiered_topics.cc
           topic_modes.cc
           topic_rules.cc
           topics.cc

@@ -6,6 +6,7 @@
 #include "server/feature_levels.h"
 #include "server/metadata/config_schema.h"
 #include "server/metadata/dead_letter_topics.h"
+#include "server/metadata/tiered_topics.h"
 #include "server/metadata/transactional_topics.h"
 
 namespace flotilla::metadata {
@@ -28,6 +29,7 @@ std::string_view CleanupOf(const Topic& topic) { return ValueIn(topic.configs, k
 
 uint32_t LevelOf(std::string_view name, std::string_view value) {
   if (name == kDeadLettersOfSetting) return feature::kQueues.level;
+  if (IsTieringSetting(name)) return feature::kTieredStorage.level;
   if (name == "balance_on_join" || name.starts_with("replace_")) return feature::kSelfHealing.level;
   if (name == "revision_min") return feature::kRevisionMin.level;
   if (name.ends_with("compaction_lag_ms_min") || name.ends_with("compaction_lag_ms_max") || name.ends_with(kTimestampBehindMax)) {
@@ -41,12 +43,6 @@ uint32_t LevelOf(std::string_view name, std::string_view value) {
 }
 
 Status Refused(std::string_view setting, std::string message) { return WrongField(setting, std::move(message)); }
-
-Topic WithSettings(Topic topic, const std::map<std::string, std::string>& set, const std::vector<std::string>& reset) {
-  for (const auto& [name, value] : set) topic.configs.insert_or_assign(name, value);
-  for (const std::string& name : reset) topic.configs.erase(name);
-  return topic;
-}
 
 bool KeysMayBeAnywhere(const Topic& topic) { return HasFreeKeyPlacement(topic) && topic.partitions.size() > 1; }
 
@@ -84,6 +80,12 @@ Status CheckLevel(const std::string& what, uint32_t needed, const Image& image) 
       .With("needed", needed);
 }
 
+Topic WithSettings(Topic topic, const std::map<std::string, std::string>& set, const std::vector<std::string>& reset) {
+  for (const auto& [name, value] : set) topic.configs.insert_or_assign(name, value);
+  for (const std::string& name : reset) topic.configs.erase(name);
+  return topic;
+}
+
 bool IsCompacted(const Topic& topic) { return CleanupOf(topic) != kDelete; }
 
 bool HasFreeKeyPlacement(const Topic& topic) { return ValueIn(topic.configs, kKeyPlacement, kHashPlacement) != kHashPlacement; }
@@ -92,7 +94,7 @@ bool Inherits(const Topic& topic, std::string_view name, const Image& image) {
   if (name == "retention_ms" || name == "retention_bytes") return CleanupOf(topic) != kCompact;
   if (name == "compression") return !IsCompacted(topic) || image.feature_level() >= feature::kSegmentedCompaction.level;
   if (name == kTimestampBehindMax) return !IsDeadLetterTopic(topic);  // a dead letter keeps its record's timestamp
-  return name != kCleanup && name != kKeyPlacement && name != kTransactionsSetting && name != kDeadLettersOfSetting;
+  return name != kCleanup && name != kKeyPlacement && name != kTransactionsSetting;
 }
 
 std::map<std::string, std::string> WithClusterCleanup(std::map<std::string, std::string> configs, const Image& image) {

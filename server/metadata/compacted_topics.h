@@ -18,6 +18,7 @@ namespace flotilla::metadata {
 // UNSUPPORTED: the cluster is below the feature level that `what` needs.
 Status CheckLevel(const std::string& what, uint32_t needed, const Image& image);
 
+Topic WithSettings(Topic topic, const std::map<std::string, std::string>& set, const std::vector<std::string>& reset);
 bool IsCompacted(const Topic& topic);
 bool HasFreeKeyPlacement(const Topic& topic);
 // Whether the topic inherits the cluster's value of the setting `name` when it has no override.

@@ -10,6 +10,7 @@
 #include "server/metadata/compacted_topics.h"
 #include "server/metadata/dead_letter_topics.h"
 #include "server/metadata/limits.h"
+#include "server/metadata/tiered_topics.h"
 #include "storage/base/text.h"
 
 namespace flotilla::metadata {
@@ -73,6 +74,7 @@ constexpr std::array kKeys = {
               .scope = ConfigScope::kTopic,
               .type = ConfigType::kTopicList,
               .default_value = "",
+              .topic_only = true,
               .doc = "The topics whose dead letters this topic holds, separated by commas. A queue sets it on its dead-letter topic. A "
                      "user may read the topic with permission to read all of those, or with a grant on its exact name. No subscription "
                      "by prefix matches it. There is no cluster setting."},
@@ -114,6 +116,30 @@ constexpr std::array kKeys = {
               .doc = "Where a compacted topic accepts a key. hash: only in the partition that the partitioner chooses. free: in any "
                      "partition, as in Kafka; partitions can be added, and reading by key needs a partition. The cluster setting applies "
                      "only to new topics."},
+    ConfigKey{.name = "local_retention_bytes",
+              .scope = ConfigScope::kTopic,
+              .type = ConfigType::kInteger,
+              .default_value = "-1",
+              .min = 0,
+              .max = kNoEnd,
+              .unlimited = true,
+              .doc = "The size of a tiered partition's local log above which its oldest uploaded records are evicted from the disks, in "
+                     "bytes. -1 means no limit."},
+    ConfigKey{.name = "local_retention_ms",
+              .scope = ConfigScope::kTopic,
+              .type = ConfigType::kInteger,
+              .default_value = "86400000",
+              .min = 0,
+              .max = kNoEnd,
+              .unlimited = true,
+              .doc = "How long an uploaded record of a tiered topic stays on the disks, in milliseconds, counted from its append time. -1 "
+                     "means no limit. A nearly full disk evicts it earlier."},
+    ConfigKey{.name = "move_copies_local",
+              .scope = ConfigScope::kCluster,
+              .type = ConfigType::kBoolean,
+              .default_value = "false",
+              .doc = "Whether a new replica of a tiered partition copies the whole local log. If not, all replicas first evict what is "
+                     "uploaded."},
     ConfigKey{.name = "move_rate_bytes",
               .scope = ConfigScope::kCluster,
               .type = ConfigType::kInteger,
@@ -179,6 +205,22 @@ constexpr std::array kKeys = {
               .max = 9'000'000'000'000'000,  // below 2^53, which JSON and JavaScript keep exact
               .doc = "New fencing tokens and key revisions are larger than this. A restore or a promotion raises it to the time in "
                      "microseconds. Lowering it does not lower them."},
+    ConfigKey{.name = kTierClaimSetting,
+              .scope = ConfigScope::kCluster,
+              .type = ConfigType::kInteger,
+              .default_value = "0",
+              .min = 0,
+              .max = kNoEnd,
+              .doc = "Each change makes the cluster write its marker to the object store once, even if the marker is missing or belongs "
+                     "to a clone of the cluster. flotilla tier claim sets it to the time in milliseconds."},
+    ConfigKey{.name = kTieringSetting,
+              .scope = ConfigScope::kTopic,
+              .type = ConfigType::kChoice,
+              .default_value = "off",
+              .choices = "off|on|paused",
+              .topic_only = true,
+              .doc = "Whether the topic's records move to the cluster's object store. paused: uploads and evictions stop, and all records "
+                     "stay readable. It cannot be turned off again, and is not for compacted topics. There is no cluster setting."},
     ConfigKey{.name = "timestamp_ahead_ms_max",
               .scope = ConfigScope::kTopic,
               .type = ConfigType::kInteger,
@@ -231,6 +273,14 @@ constexpr std::array kKeys = {
               .default_value = "false",
               .doc = "Whether transactions may write to the topic. Readers then wait for open transactions and see offset gaps, and "
                      "conditions on keys are refused. It cannot be turned off again. The cluster setting applies only to new topics."},
+    ConfigKey{.name = "upload_interval_ms",
+              .scope = ConfigScope::kTopic,
+              .type = ConfigType::kInteger,
+              .default_value = "600000",
+              .min = 1000,
+              .max = kNoEnd,
+              .doc = "How long records of a tiered topic wait for their upload if they do not fill an object, in milliseconds. A restore "
+                     "from the object store loses up to this much."},
 };
 
 constexpr bool Sorted() {
@@ -367,7 +417,7 @@ Setting EffectiveSetting(const Image& image, const Topic& topic, std::string_vie
   const ConfigKey* key = FindConfigKey(ConfigScope::kTopic, name);
   CHECK(key != nullptr) << "no topic setting " << name;
   if (auto at = topic.configs.find(name); at != topic.configs.end()) return {at->second, ConfigSource::kTopic};
-  if (!Inherits(topic, name, image)) return {std::string(key->default_value), ConfigSource::kDefault};
+  if (key->topic_only || !Inherits(topic, name, image)) return {std::string(key->default_value), ConfigSource::kDefault};
   return EffectiveSetting(image, NameIn(ConfigScope::kCluster, *key));
 }
 

@@ -26,7 +26,7 @@ enum class ConfigScope : uint8_t { kTopic, kCluster };
 
 struct ConfigKey {
   std::string_view name;
-  ConfigScope scope;  // kTopic: also for the cluster, as "topic.NAME", unless it is a kTopicList
+  ConfigScope scope;  // kTopic: also for the cluster, as "topic.NAME", unless it is `topic_only`
   ConfigType type;
   std::string_view default_value;
   // kInteger: both ends included.
@@ -35,12 +35,13 @@ struct ConfigKey {
   // kChoice, kInteger with few values: separated by '|'.
   std::string_view choices = {};
   bool unlimited = false;  // kInteger: also -1, no limit
+  bool topic_only = false;
   std::string_view doc;
 
   // "1..8388608", "create|append", for people.
   std::string Range() const;
   // Whether the cluster has the setting, if only as a default for topics.
-  bool InCluster() const { return type != ConfigType::kTopicList; }
+  bool InCluster() const { return !topic_only; }
 };
 
 // Sorted by name.

@@ -24,6 +24,8 @@ struct Context {
   uint64_t seed = 0;  // breaks ties of placement
   // Nodes that may have failed, though the image does not say so yet. New partitions avoid them.
   std::set<NodeId> suspected = {};
+  // Why no topic can become tiered now.
+  Status store_obstacle = {};
 };
 
 // What is told to the caller once the records are applied.

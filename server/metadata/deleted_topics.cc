@@ -4,6 +4,7 @@
 
 #include "server/errors/refusal.h"
 #include "server/metadata/request_memory.h"
+#include "server/metadata/tiered_topics.h"
 
 namespace flotilla::metadata {
 namespace {
@@ -96,7 +97,8 @@ std::vector<Uuid> PurgeScheduler::Due(const View& view) {
                                          : (view.now - since) / std::chrono::milliseconds(1) >= shelved.until_ms - shelved.at_ms;
     if (over) {
       due.push_back(topic->id);
-    } else if (HasReplicaOn(*topic, view.nearly_full) && (oldest == nullptr || shelved.at_ms < oldest->shelved->at_ms)) {
+    } else if (!IsTiered(*topic) && HasReplicaOn(*topic, view.nearly_full) &&
+               (oldest == nullptr || shelved.at_ms < oldest->shelved->at_ms)) {
       oldest = topic;
     }
   }

@@ -44,7 +44,7 @@ class PurgeScheduler {
     std::set<NodeId> nearly_full = {};  // nodes that are low on disk space
   };
   // Returns the topics whose grace period is over, plus the earliest deleted topic with a replica on a nearly full node. The next such
-  // topic follows after a delay, once the space is reclaimed.
+  // topic follows after a delay, once the space is reclaimed. A tiered topic is evicted instead.
   std::vector<Uuid> Due(const View& view);
 
  private:

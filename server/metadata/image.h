@@ -285,6 +285,14 @@ struct Balancing {
   bool operator==(const Balancing&) const = default;
 };
 
+// The fields are those of record::StoreTokenChanged.
+struct StoreToken {
+  uint64_t number = 0;  // 0: there is none yet
+  Uuid token;
+  Uuid previous;
+  int64_t claim = 0;
+};
+
 struct Image {
   // The log index of the last batch in it; 0: nothing yet. It only grows.
   LogIndex version;
@@ -320,6 +328,9 @@ struct Image {
   // Users and roles by name, and whether permissions are in force (null: never said). server/security reads them.
   PersistentMap<std::string, Shared<internal::v1::Subject>> subjects;
   Shared<internal::v1::AccessSettings> access;
+  StoreToken store_token;
+  // The purged topics whose objects may still be in the store. The values mean nothing.
+  PersistentMap<Uuid, bool> store_cleanups;
 
   // Null, or nothing, when there is none. Pointers live as long as the image.
   const Node* FindNode(NodeId id) const;

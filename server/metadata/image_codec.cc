@@ -6,6 +6,7 @@
 #include "server/metadata/limits.h"
 #include "server/metadata/node_rules.h"
 #include "server/metadata/replay.h"
+#include "server/metadata/tiered_topics.h"
 #include "server/metadata/topic_modes.h"
 #include "storage/base/coding.h"
 #include "storage/base/crc32c.h"
@@ -225,6 +226,8 @@ void ForEachRecord(const Image& image, Emit emit) {
   image.raised_producers.ForEach([&](uint64_t, const RaisedProducer& producer) { emit(RecordOf(producer)); });
   if (image.access != nullptr) emit(metadata::RecordOf(*image.access));
   image.subjects.ForEach([&](const std::string&, const Shared<record::Subject>& subject) { emit(metadata::RecordOf(*subject)); });
+  if (image.store_token.number != 0) emit(RecordOfToken(image.store_token));
+  image.store_cleanups.ForEach([&](const Uuid& topic, bool) { emit(RecordOfCleanup(topic, true)); });
   emit(CountersOf(image));
 }
 

@@ -43,6 +43,8 @@ struct DecideRequest {
   Result<Decision> operator()(const ChangeAccess& request) const { return DecideAccessChange(request, image, context); }
   Result<Decision> operator()(const SetTopicMode& request) const { return DecideTopicMode(request, image, context); }
   Result<Decision> operator()(const ResetPartition& request) const { return DecidePartitionReset(request, image, context); }
+  Result<Decision> operator()(const ReplaceStoreToken& request) const { return DecideStoreToken(request, image, context); }
+  Result<Decision> operator()(const EndStoreCleanup& request) const { return DecideStoreCleanup(request, image); }
 };
 
 Batch BatchOn(const Image& image, std::vector<Record> records) {
@@ -128,9 +130,30 @@ Status MetadataController::WhyNot() const {
       .With("limit", options_.pending_max);
 }
 
+Status MetadataController::StoreObstacle() const {
+  Status obstacle;
+  for (const Node* node : leading_->image->LivingNodes()) {
+    const auto report = leading_->reports.find(node->id);
+    const std::optional<std::string> problem = report == leading_->reports.end() ? "it has not reported yet" : report->second.store_problem;
+    if (problem && problem->empty()) continue;
+    const std::string name = "node " + std::to_string(node->id.value()) + " (" + node->description.name + ")";
+    if (!problem) {
+      return WrongField(kTieringSetting,
+                        "tiering needs an object store, and " + name +
+                            " has none; set tier.location on every node and restart it, or use flotillad --dev --dev-tier DIR");
+    }
+    if (obstacle.ok()) obstacle = Status(Reason::kStoreUnavailable, name + " cannot use the object store: " + *problem);
+  }
+  return obstacle;
+}
+
 Context MetadataController::DrawContext() {
   const Uuid fresh_id = Uuid::Random(random_);
-  return {.now_ms = clock_.WallMillis(), .fresh_id = fresh_id, .seed = random_.Next(), .suspected = liveness_.Suspected(now_)};
+  return {.now_ms = clock_.WallMillis(),
+          .fresh_id = fresh_id,
+          .seed = random_.Next(),
+          .suspected = liveness_.Suspected(now_),
+          .store_obstacle = StoreObstacle()};
 }
 
 Status MetadataController::Propose(std::vector<Record> records, Waiting own) {

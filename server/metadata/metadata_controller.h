@@ -41,6 +41,7 @@
 #include "server/metadata/producers.h"
 #include "server/metadata/replication.h"
 #include "server/metadata/survivors.h"
+#include "server/metadata/tiered_topics.h"
 #include "server/metadata/topics.h"
 #include "server/metadata/voters.h"
 #include "storage/base/clock.h"
@@ -51,7 +52,7 @@ namespace flotilla::metadata {
 using Request = std::variant<Founding, RegisterNode, RaiseFeatureLevel, CreateTopic, DeleteTopic, AddPartitions, ChangeConfig, PreferLeader,
                              InitProducer, ReserveProducerIds, ChangeNodeMode, RemoveNode, MoveReplica, RebuildReplica, CancelMove,
                              SettleReplicas, ChooseSurvivor, StartBalance, CancelBalance, SetReplicationFactor, ResetPartition,
-                             UndeleteTopic, ChangeAccess, SetTopicMode>;
+                             UndeleteTopic, ChangeAccess, SetTopicMode, ReplaceStoreToken, EndStoreCleanup>;
 
 // The one place where a request finds its decider. Pure.
 Result<Decision> Decide(const Request& request, const Image& image, const Context& context);
@@ -90,6 +91,8 @@ struct NodeReport {
   // Of groups that it leads; now and then.
   GroupSizes sizes = {};
   std::map<GroupId, GroupGrowth> growth = {};
+  // Why it cannot use its object store. Empty: it can. Nothing: it has none.
+  std::optional<std::string> store_problem = {};
 };
 
 struct ControllerOptions {
@@ -172,6 +175,7 @@ class MetadataController final : public MetadataListener, public raft::ProposalS
 
   Status Stopped(const Status& why) const;
   Status WhyNot() const;
+  Status StoreObstacle() const;
   Context DrawContext();
   // Proposes and waits; the refusal if there is nothing to wait for.
   Status Propose(std::vector<Record> records, Waiting own);

@@ -8,6 +8,7 @@
 #include "server/feature_levels.h"
 #include "server/metadata/compacted_topics.h"
 #include "server/metadata/limits.h"
+#include "server/metadata/tiered_topics.h"
 
 namespace flotilla::metadata {
 namespace {
@@ -97,6 +98,8 @@ Status ImageBuilder::Apply(const Record& record) {
     case Record::kSubjectChanged: return Add(record.subject_changed());
     case Record::kSubjectRemoved: return Add(record.subject_removed());
     case Record::kAccessSettingsChanged: return Add(record.access_settings_changed());
+    case Record::kStoreTokenChanged: return Add(record.store_token_changed());
+    case Record::kStoreCleanupChanged: return Add(record.store_cleanup_changed());
     case Record::RECORD_NOT_SET: break;
   }
   return DoesNotFit("a record of a kind that this version does not know");
@@ -336,6 +339,7 @@ Status ImageBuilder::Add(const record::TopicDeleted& record) {
   }
   image_.topic_names = image_.topic_names.Without(TopicName{topic->topic_namespace, topic->name});
   image_.topics = image_.topics.Without(topic->id);
+  if (IsTiered(*topic)) image_.store_cleanups = image_.store_cleanups.With(topic->id, true);
   open_.erase(topic->id);
   return {};
 }

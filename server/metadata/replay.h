@@ -71,6 +71,9 @@ class ImageBuilder {
   Status Add(const record::Subject& record);
   Status Add(const record::SubjectRemoved& record);
   Status Add(const record::AccessSettings& record);
+  // In tiered_topics.cc.
+  Status Add(const record::StoreTokenChanged& record);
+  Status Add(const record::StoreCleanupChanged& record);
 
   // Another name, perhaps in another namespace, which has to be free.
   Status Rename(Topic* topic, TopicName name);

@@ -12,6 +12,7 @@
 #include "server/metadata/limits.h"
 #include "server/metadata/placement.h"
 #include "server/metadata/request_memory.h"
+#include "server/metadata/tiered_topics.h"
 #include "server/metadata/transactional_topics.h"
 
 namespace flotilla::metadata {
@@ -155,6 +156,10 @@ Result<Decision> Create(const CreateTopic& request, const Image& image, const Co
   FLOTILLA_RETURN_IF_ERROR(CheckKeySettings(request.configs, image));
   const std::map<std::string, std::string> configs = request.system ? request.configs : WithClusterCleanup(request.configs, image);
   FLOTILLA_RETURN_IF_ERROR(CheckFitsCleanup(configs, image));
+  Topic blank;
+  blank.topic_namespace = NamespaceOf(request);
+  blank.name = request.topic.name;
+  FLOTILLA_RETURN_IF_ERROR(CheckTieringChange(blank, WithSettings(blank, configs, {}), context));
   Decision decision{.records = {}, .outcome = {.topic = request.tag.validate_only ? Uuid() : context.fresh_id, .config_version = 1}};
   Record out;
   record::TopicCreated& record = *out.mutable_topic_created();
@@ -298,15 +303,18 @@ record::ConfigChanged NewsIn(const ChangeConfig& request, const ConfigTarget& ta
   return change;
 }
 
-Result<Decision> Change(const ChangeConfig& request, const Image& image) {
+Result<Decision> Change(const ChangeConfig& request, const Image& image, const Context& context) {
   Result<ConfigTarget> target = TargetOf(request, image);
   if (!target.ok()) return target.status();
   FLOTILLA_RETURN_IF_ERROR(CheckChange(request, *target));
   FLOTILLA_RETURN_IF_ERROR(CheckKafkaConfigCount(*target->configs, request.set, request.reset));
   FLOTILLA_RETURN_IF_ERROR(CheckKeySettings(request.set, image));
   const Topic* topic = request.topic ? image.FindTopic(target->topic) : nullptr;
-  if (topic != nullptr) FLOTILLA_RETURN_IF_ERROR(CheckCleanupChange(request.set, request.reset, *topic, image));
-  if (topic != nullptr) FLOTILLA_RETURN_IF_ERROR(CheckTransactionsChange(request.set, request.reset, *topic));
+  if (topic != nullptr) {
+    FLOTILLA_RETURN_IF_ERROR(CheckTieringChange(*topic, WithSettings(*topic, request.set, request.reset), context));
+    FLOTILLA_RETURN_IF_ERROR(CheckCleanupChange(request.set, request.reset, *topic, image));
+    FLOTILLA_RETURN_IF_ERROR(CheckTransactionsChange(request.set, request.reset, *topic));
+  }
   Decision decision{.records = {}, .outcome = {.topic = target->topic, .config_version = target->version}};
   record::ConfigChanged change = NewsIn(request, *target);
   if (change.set().empty() && change.reset().empty()) {
@@ -362,7 +370,7 @@ Result<Decision> DecideMorePartitions(const AddPartitions& request, const Image&
 }
 
 Result<Decision> DecideConfigChange(const ChangeConfig& request, const Image& image, const Context& context) {
-  return DecideOnce({request.tag, FingerprintOf(request)}, image, context, [&] { return Change(request, image); });
+  return DecideOnce({request.tag, FingerprintOf(request)}, image, context, [&] { return Change(request, image, context); });
 }
 
 Result<Decision> DecideLeaderPreference(const PreferLeader& request, const Image& image, const Context& context) {

@@ -39,11 +39,13 @@ flotilla_library(
     repeated_batch.cc
     retention.cc
     scan_prefetch.cc
+    tier_jobs.cc
+    tiering.cc
     time_index.cc
     time_search.cc
     topic_mode.cc
     transaction_index.cc
     transaction_marker.cc
     unapplied_keys.cc
-  PUBLIC flotilla_raft flotilla_refusal
+  PUBLIC flotilla_raft flotilla_refusal flotilla_tier
   PRIVATE flotilla_compression)

@@ -7,8 +7,6 @@
 
 namespace flotilla::partition {
 
-bool IsCodec(uint32_t number) { return number >= 1 && number <= 3; }
-
 Codec CodecNamed(std::string_view name) {
   if (name == "lz4") return Codec::kLz4;
   return name == "zstd" ? Codec::kZstd : Codec::kNone;

@@ -8,13 +8,13 @@
 #include <string_view>
 
 #include "storage/base/status.h"
+#include "storage/log/batch_header.h"
 
 namespace flotilla::partition {
 
-// Stored in entries, with the numbers of flotilla.v1.Codec: never reused.
-enum class Codec : uint8_t { kNone = 1, kLz4 = 2, kZstd = 3 };
+using storage::Codec;
+using storage::IsCodec;
 
-bool IsCodec(uint32_t number);
 const char* CodecName(Codec codec);
 // kNone for a name that is not known.
 Codec CodecNamed(std::string_view name);

@@ -3,16 +3,28 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 
 #include "raft/core/raft_core.h"
 #include "server/partition/batch.h"
 #include "server/partition/limits.h"
 #include "server/partition/producer_state.h"
+#include "storage/tier/format.h"
 
 namespace flotilla::partition {
 
 // Which writes a topic accepts, with the numbers of flotilla.v1.TopicMode.
 enum class TopicMode : uint8_t { kWritable = 1, kReadOnly = 2, kCopy = 3 };
+
+// Of a topic whose setting `tiering` is on or paused.
+struct TieringConfig {
+  bool paused = false;  // no uploads and no evictions
+  // Uploaded records are evicted when they are so old, or while the local log is larger than this. Negative: no limit.
+  int64_t local_retention_ms = -1;
+  int64_t local_retention_bytes = -1;
+  int64_t upload_interval_ms = 0;
+  tier::TopicDescription topic = {};
+};
 
 // Of the topic; may change while the partition runs. Only the leader looks at it, so replicas may learn of a
 // change at different times.
@@ -54,6 +66,8 @@ struct PartitionConfig {
   // Grows with each change of the mode; 0: it was never set. The leader writes a newer epoch into the log before its next append. A
   // leader whose log has a newer epoch than this has stale metadata, and rejects every append with NO_LEADER.
   uint32_t mode_epoch = 0;
+  // Null: off. This only starts and stops work. The manifest decides where records are read.
+  std::shared_ptr<const TieringConfig> tiering = {};
 
   // Whether keys were kept at the first entry of the log. Never changes.
   bool began_with_keys() const { return keeps_keys == (key_epoch % 2 == 0); }

@@ -34,6 +34,12 @@ Status Context::MayServe() const {
   return Refuse(Refusal::kTopicNotFound, "the topic was deleted; it cannot be read or written until it is undeleted");
 }
 
+Result<tier::PartitionObjects> Context::Objects() const {
+  if (around.remote != nullptr) return tier::PartitionObjects(around.remote->store(), around.store_folder);
+  return Status(Reason::kStoreUnavailable,
+                "these records are in tiered storage, and the partition's leader has no store; set tier.location");
+}
+
 Status Context::KnowsKeys() const {
   const KeyMode& mode = machine.key_mode();
   if (mode.on()) return {};

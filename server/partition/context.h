@@ -3,6 +3,7 @@
 
 #include <memory>
 #include <optional>
+#include <string>
 #include <utility>
 
 #include "raft/node/executor.h"
@@ -10,6 +11,7 @@
 #include "server/partition/config.h"
 #include "server/partition/group_handle.h"
 #include "server/partition/partition_machine.h"
+#include "server/tier/remote_log.h"
 #include "storage/base/clock.h"
 #include "storage/log/log_store.h"
 
@@ -63,6 +65,22 @@ struct Surroundings {
   CompactionSlots* compaction_slots = nullptr;  // of all partitions of a node; null: each cleans when it likes
   DiskGate* disks = nullptr;                    // null: only the store refuses
   raft::TimerWheel* timers = nullptr;           // of all partitions of a node; null: the owner calls Tick at every tick
+  tier::RemoteLog* remote = nullptr;            // null: this node has no object store
+  std::string store_folder = {};                // the partition's, in the object store
+};
+
+// Wraps a callback that does nothing once the owner of `alive` is gone.
+template <typename Callback>
+auto WhileAlive(const std::shared_ptr<bool>& alive, Callback callback) {
+  return [alive = std::weak_ptr(alive), callback = std::move(callback)](auto&&... arguments) {
+    if (!alive.expired()) callback(std::forward<decltype(arguments)>(arguments)...);
+  };
+}
+
+// An evicted record that a reader could not get, because its object is missing or damaged.
+struct DamagedRead {
+  Offset offset;
+  Status status;
 };
 
 struct Context {
@@ -74,6 +92,7 @@ struct Context {
   raft::Tick now = 0;  // current while the partition has work in progress: see Partition::Activate
   KeyReads* key_reads = nullptr;
   UnappliedKeys* unapplied_keys = nullptr;
+  std::optional<DamagedRead> damaged_read = {};
 
   // OK when this replica leads, and has applied all entries of earlier terms. Otherwise NOT_LEADER (leader_node_id, leader_epoch),
   // NO_LEADER, or, of the only replica, the machine's fault.
@@ -84,6 +103,8 @@ struct Context {
   Status KnowsKeys() const;
   // The topic began or ceased to keep keys, and the log does not say so yet.
   bool KeyChangeDue() const { return config.key_epoch > machine.key_mode().epoch; }
+  // STORE_UNAVAILABLE: this node has no object store.
+  Result<tier::PartitionObjects> Objects() const;
   Status MayWrite(Need need) const { return around.disks == nullptr ? Status() : around.disks->Admit(around.group, need); }
 };
 

@@ -10,6 +10,9 @@
 namespace flotilla::partition {
 namespace {
 
+// How long a fetch waits for a download: 5 s in ticks of 50 ms. The download continues afterwards.
+constexpr raft::Tick kDownloadTicks = 100;
+
 Status OutOfRange(Offset offset, Offset log_start, Offset high_watermark) {
   return Status(Reason::kOffsetOutOfRange, "offset " + std::to_string(offset.value()) + " is outside of [" +
                                                std::to_string(log_start.value()) + ", " + std::to_string(high_watermark.value()) +
@@ -62,6 +65,7 @@ Result<uint64_t> FetchPath::Admit(const FetchCall& call, uint64_t token, FetchSi
   row.began = context_.handle.moment();
   if (context_.machine.has_compaction_state())
     row.since_ms = call.read_since_ms != 0 ? call.read_since_ms : context_.machine.compaction().time_ms();
+  row.call.store_deadline = std::min(call.store_deadline, std::max(call.deadline, context_.now + kDownloadTicks));
   row.call.max_bytes = std::clamp<size_t>(row.call.max_bytes, 1, limits::kFetchBytesMax);
   row.call.min_bytes = std::clamp<size_t>(row.call.min_bytes, 1, row.call.max_bytes);
   counters_.waiting = rows_.size();
@@ -145,12 +149,7 @@ bool FetchPath::Start(Row* row, uint64_t number) {
   const Offset came_to = row->offset;
   if (const auto* time = std::get_if<AtTime>(&row->call.start)) {
     row->offset = end;  // if all records are older; what is committed during the search is then read
-    Ask(row, number,
-        TimeSearch{.timestamp_ms = time->timestamp_ms,
-                   .from = log_start,
-                   .to = end,
-                   .compacted = context_.machine.compaction().compacted(),
-                   .last = context_.machine.applied() + 1});
+    SearchTime(row, number, time->timestamp_ms);
     return false;
   }
   row->offset = log_start;
@@ -166,6 +165,44 @@ bool FetchPath::Start(Row* row, uint64_t number) {
   row->call.start = row->offset;
   row->stage = Stage::kReading;
   return true;
+}
+
+// Searches the evicted records first, and then the local log.
+void FetchPath::SearchTime(Row* row, uint64_t number, int64_t timestamp_ms) {
+  const PartitionMachine& machine = context_.machine;
+  const tier::References& references = machine.manifest().references();
+  const TimeSearch evicted{
+      .timestamp_ms = timestamp_ms, .from = std::max(machine.log_start(), row->searched_to), .to = machine.local_start()};
+  const auto may_match = [&evicted](const tier::Reference& reference) { return MayMatch(evicted, reference.extent); };
+  if (evicted.from >= evicted.to || std::ranges::none_of(references, may_match)) {
+    row->searched_to = machine.local_start();
+    return Ask(row, number,
+               TimeSearch{.timestamp_ms = timestamp_ms,
+                          .from = machine.local_start(),
+                          .to = row->offset,
+                          .compacted = machine.compaction().compacted(),
+                          .last = machine.applied() + 1});
+  }
+  const Result<tier::PartitionObjects> objects = context_.Objects();
+  if (!objects.ok()) return Fail(number, objects.status());
+  row->stage = Stage::kAway;
+  const Status asked =
+      context_.around.remote->Search([evicted, objects = *objects, references] { return SearchStoreByTime(evicted, objects, references); },
+                                     WhileAlive(alive_, std::bind_front(&FetchPath::OnStoreSearched, this, number, evicted)));
+  if (!asked.ok()) Fail(number, asked);
+}
+
+void FetchPath::OnStoreSearched(uint64_t number, const TimeSearch& search, const Result<std::optional<OffsetAndTimestamp>>& found) {
+  const auto waiting = rows_.find(number);
+  if (waiting == rows_.end()) return;
+  Row* row = &waiting->second;
+  row->stage = Stage::kReading;
+  if (found.ok() && found->has_value()) return OnTime(row, number, found);
+  // After a trim, the object that failed may not be needed any more.
+  if (!found.ok() && context_.machine.log_start() <= search.from) return Fail(number, found.status());
+  if (found.ok()) row->searched_to = search.to;
+  row->stage = Stage::kStarting;
+  Run(number);
 }
 
 bool FetchPath::LedSince(const Row& row) const { return row.confirmed || context_.handle.LedSince(row.began, context_.machine.applied()); }
@@ -198,6 +235,10 @@ void FetchPath::Read(Row* row, uint64_t number) {
       if (row->call.deadline <= context_.now) return AnswerEnd(row, number);
       return Park(row, number, row->read_bytes + row->call.min_bytes);
     }
+    if (IsEvicted(row->offset)) {
+      if (ReadEvicted(row, number)) return;
+      continue;
+    }
     const bool among_kept = AmongKept(*row);
     if (among_kept) PlaceAmongKept(row);
     if (row->place == LogIndex{} && !FindPlace(row, number)) return;
@@ -210,6 +251,45 @@ void FetchPath::Read(Row* row, uint64_t number) {
     }
     if (among_kept ? TakeKept(row, number, *entries) : TakeEntries(row, number, *entries)) return;
   }
+}
+
+// --- Tiered storage
+
+bool FetchPath::ReadEvicted(Row* row, uint64_t number) {
+  row->place = {};
+  const Result<tier::PartitionObjects> objects = context_.Objects();
+  if (!objects.ok()) return Fail(number, objects.status()), true;
+  const bool waits = row->prove_end && context_.now < row->call.store_deadline;
+  const auto entries = context_.around.remote->reads().Read(
+      {.group = context_.around.group,
+       .objects = *objects,
+       .manifest = context_.machine.manifest(),
+       .offset = row->offset,
+       .bytes_max = row->call.max_bytes,
+       .hides_aborted = row->call.isolation == IsolationLevel::kReadCommitted},
+      waits ? WhileAlive(alive_, std::bind_front(&FetchPath::OnDownloaded, this, number)) : tier::ColdReads::Wake());
+  if (!entries && waits) return Park(row, number, kDownloading), true;
+  if (!entries && !row->prove_end) return Answer(number, Empty(*row)), true;
+  if (!entries) return Fail(number, Status(Reason::kStoreUnavailable, "the object store has not returned the records yet; retry")), true;
+  std::optional<DamagedRead>& damaged = context_.damaged_read;
+  if (entries->status().reason() == Reason::kObjectDamaged) damaged = {.offset = row->offset, .status = entries->status()};
+  if (!entries->ok()) return Fail(number, entries->status()), true;
+  if (damaged && row->offset <= damaged->offset && damaged->offset < (*entries)->back().header.end_offset()) damaged.reset();
+  // The store has verified every batch header.
+  BatchSelection selected = *SelectBatches(**entries, {.from = row->offset, .end = VisibleEnd(*row), .bytes_max = row->call.max_bytes});
+  row->offset = selected.next_offset;
+  row->skipped_bytes += selected.skipped_bytes;
+  if (selected.batches.empty() && row->offset < VisibleEnd(*row) && row->skipped_bytes < limits::kAbortedSkipBytesMax) return false;
+  selected.next_index = {};
+  AnswerBatches(row, number, std::move(selected));
+  return true;
+}
+
+void FetchPath::OnDownloaded(uint64_t number) {
+  const auto row = rows_.find(number);
+  if (row == rows_.end() || row->second.stage != Stage::kParked || row->second.wake_bytes != kDownloading) return;
+  Unpark(&row->second, number);
+  Run(number);
 }
 
 // --- Where keys are kept
@@ -353,7 +433,7 @@ void FetchPath::AnswerBatches(Row* row, uint64_t number, BatchSelection selected
   result.batches = std::move(selected.batches);
   result.next_offset = selected.next_offset;
   result.caught_up = result.next_offset == result.high_watermark && LedSince(*row);
-  RememberPlace(result.next_offset, selected.next_index);
+  if (selected.next_index != LogIndex{}) RememberPlace(result.next_offset, selected.next_index);
   counters_.batches += result.batches.size();
   counters_.bytes += selected.bytes;
   Answer(number, std::move(result));
@@ -365,7 +445,8 @@ void FetchPath::Park(Row* row, uint64_t number, uint64_t wake_bytes) {
   row->stage = Stage::kParked;
   row->wake_bytes = wake_bytes;
   by_bytes_.emplace(wake_bytes, number);
-  by_deadline_.emplace(row->call.deadline, number);
+  row->wake_at = wake_bytes == kDownloading ? row->call.store_deadline : row->call.deadline;
+  by_deadline_.emplace(row->wake_at, number);
 }
 
 void FetchPath::Unpark(Row* row, uint64_t number) {
@@ -378,7 +459,7 @@ void FetchPath::Unpark(Row* row, uint64_t number) {
     map->erase(at);
   };
   erase(&by_bytes_, row->wake_bytes);
-  erase(&by_deadline_, row->call.deadline);
+  erase(&by_deadline_, row->wake_at);
 }
 
 void FetchPath::Advance() {
@@ -413,7 +494,7 @@ void FetchPath::OnTick() {
 }
 
 raft::Tick FetchPath::NextTick() const {
-  if (rows_.size() != by_deadline_.size()) return context_.now + 1;
+  if (rows_.size() != by_deadline_.size() || by_bytes_.contains(kDownloading)) return context_.now + 1;
   return by_deadline_.empty() ? raft::kNever : by_deadline_.begin()->first;
 }
 
@@ -473,7 +554,13 @@ void FetchPath::OnFound(uint64_t number, const Found& found) {
   const auto row = rows_.find(number);
   if (row == rows_.end()) return;
   row->second.stage = Stage::kReading;
-  if (const auto* time = std::get_if<Result<std::optional<OffsetAndTimestamp>>>(&found)) return OnTime(&row->second, number, *time);
+  const auto* time = std::get_if<Result<std::optional<OffsetAndTimestamp>>>(&found);
+  // An eviction has overtaken the reader. The entries may be gone, and so are the aborted ranges that they need.
+  if (IsEvicted(time != nullptr ? row->second.searched_to : row->second.offset)) {
+    if (time != nullptr) row->second.stage = Stage::kStarting;
+    return Run(number);
+  }
+  if (time != nullptr) return OnTime(&row->second, number, *time);
   if (const auto* header = std::get_if<Result<storage::EntryHeader>>(&found)) return OnPlace(&row->second, number, *header);
   OnEntries(&row->second, number, std::get<Result<std::vector<storage::Entry>>>(found));
 }

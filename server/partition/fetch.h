@@ -52,11 +52,14 @@ struct FetchCall {
   int64_t read_since_ms = 0;
   // Read committed stops at the last stable offset and skips aborted batches. Latest, AtTime and LastRecords then end there too.
   IsolationLevel isolation = IsolationLevel::kReadCommitted;
+  // A download of evicted records is awaited beyond `deadline`, for some seconds and not beyond this. With `min_bytes` 0 it is only
+  // started.
+  raft::Tick store_deadline = raft::kNever;
 };
 
 struct FetchResult {
-  // OFFSET_OUT_OF_RANGE (log_start_offset, high_watermark, offset), NOT_LEADER, NO_LEADER, CANCELLED; of the only replica also
-  // DATA_LOSS, STORAGE_FAILED, REPLICA_FAULTED.
+  // OFFSET_OUT_OF_RANGE (log_start_offset, high_watermark, offset), NOT_LEADER, NO_LEADER, CANCELLED, STORE_UNAVAILABLE,
+  // OBJECT_DAMAGED; of the only replica also DATA_LOSS, STORAGE_FAILED, REPLICA_FAULTED.
   Status status;
   // Where the answer begins, now that the start is looked up; the first batch may begin earlier.
   Offset start_offset;
@@ -130,7 +133,7 @@ class FetchPath final : public raft::ReadSink {
     kStarting,    // `start` is not an offset yet
     kReading,     // moves on whenever it is asked to
     kAway,        // a reader is at work for it
-    kParked,      // waits for records or the deadline
+    kParked,      // waits for records, a download or the deadline
   };
   struct Row {
     FetchSink* sink;
@@ -146,12 +149,14 @@ class FetchPath final : public raft::ReadSink {
     LogIndex place = {};     // of the entry that holds it; 0: not known
     LogIndex read_end = {};  // of the last read, exclusive: what was applied then, and how many bytes that was
     uint64_t read_bytes = 0;
-    uint64_t wake_bytes = 0;   // kParked: when the machine has applied so many, or kHeldBack
+    uint64_t wake_bytes = 0;   // kParked: when the machine has applied so many, kDownloading, or kHeldBack
+    raft::Tick wake_at = 0;    // kParked
     size_t skipped_bytes = 0;  // of aborted batches
     // Where keys are kept: the revision of the segments under which `place` was looked up, and the log's time when the call came.
     LogIndex revision = {};
     int64_t since_ms = 0;
     std::optional<int64_t> found_timestamp_ms = {};  // of a start by time
+    Offset searched_to = {};                         // of a start by time: the evicted records before it are older
   };
   // What a reader is asked for, and what it answers.
   struct EntriesWanted {
@@ -166,12 +171,15 @@ class FetchPath final : public raft::ReadSink {
   using Rows = std::map<uint64_t, Row>;
   // The wake_bytes of a row that waits for the last stable offset to advance.
   static constexpr uint64_t kHeldBack = std::numeric_limits<uint64_t>::max();
+  // The wake_bytes of a row that waits for the object store.
+  static constexpr uint64_t kDownloading = kHeldBack - 1;
 
   Result<uint64_t> Admit(const FetchCall& call, uint64_t token, FetchSink& sink);
   // Takes the row as far as it gets. The row may be gone afterwards.
   void Run(uint64_t number);
   void Confirm(Row* row, uint64_t number);
   bool Start(Row* row, uint64_t number);
+  void SearchTime(Row* row, uint64_t number, int64_t timestamp_ms);
   void Read(Row* row, uint64_t number);
   // Whether this replica surely led when the call came, or later.
   bool LedSince(const Row& row) const;
@@ -188,6 +196,12 @@ class FetchPath final : public raft::ReadSink {
   // Waits if the log has less than `min_bytes` for the row.
   void AnswerOrWait(Row* row, uint64_t number, BatchSelection selected);
   void AnswerBatches(Row* row, uint64_t number, BatchSelection selected);
+  // Records in tiered storage.
+  bool IsEvicted(Offset offset) const { return offset < context_.machine.manifest().local_start().offset; }
+  // False: the row has moved past entries without a batch for it.
+  bool ReadEvicted(Row* row, uint64_t number);
+  void OnDownloaded(uint64_t number);
+  void OnStoreSearched(uint64_t number, const TimeSearch& search, const Result<std::optional<OffsetAndTimestamp>>& found);
   // Records before the clean point: what cleanings have kept of them.
   bool AmongKept(const Row& row) const;
   void PlaceAmongKept(Row* row);

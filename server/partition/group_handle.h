@@ -65,6 +65,11 @@ class GroupHandle {
     const raft::RaftCore* core = host_.Find(group_);
     return core == nullptr ? LogIndex{} : core->log().start().last.index;
   }
+  // The offset of its first entry.
+  Offset start_offset() const {
+    const raft::RaftCore* core = host_.Find(group_);
+    return core == nullptr ? Offset{} : core->log().start().end_offset;
+  }
   // Up to here the log is on this node's disk.
   LogIndex stable() const {
     const raft::RaftCore* core = host_.Find(group_);

@@ -14,11 +14,11 @@
 namespace flotilla::partition {
 namespace {
 
-// Only the retention check needs the ticks of an idle partition. A long retention is checked every 15 s, so 2 s of delay do not matter.
+// Only retention and tiering need the ticks of an idle partition. A long retention is checked every 15 s, so 2 s of delay do not matter.
 raft::Tick IdleTicksOf(const PartitionConfig& config) {
   constexpr int64_t kShortRetentionMillis = int64_t{4} * 60 * 1000;
   const bool is_short = config.retention_ms >= 0 && config.retention_ms <= kShortRetentionMillis;
-  return is_short ? Partition::kIdleTicks : 4 * Partition::kIdleTicks;
+  return is_short || config.tiering != nullptr ? Partition::kIdleTicks : 4 * Partition::kIdleTicks;
 }
 
 }  // namespace
@@ -91,6 +91,7 @@ Partition::Partition(const Surroundings& surroundings, const PartitionOptions& o
       produce_(context_),
       fetch_(context_),
       retention_(context_),
+      tiering_(context_, retention_),
       key_reads_(context_),
       key_indexer_(context_),
       compactor_(context_, unapplied_keys_, retention_),
@@ -175,6 +176,7 @@ void Partition::Tick(raft::Tick now) {
   compactor_.OnTick();
   key_upkeep_.OnTick();
   retention_.OnTick();
+  tiering_.OnTick();
   if (cut_retry_at_ <= now) {
     cut_retry_at_ = raft::kNever;
     PlaceCut();
@@ -186,7 +188,8 @@ void Partition::Tick(raft::Tick now) {
 // Work that continues in a callback counts as in progress, because the callback reads Context::now and may set a deadline.
 raft::Tick Partition::NextTickNeeded() const {
   const bool calls_wait = waiting_appends() != 0 || key_reads_.waiting() != 0 || !conditional_.empty();
-  if (calls_wait || cut_placing_ || !retention_.idle() || !key_indexer_.idle() || !key_upkeep_.idle()) return context_.now + 1;
+  if (calls_wait || cut_placing_ || !retention_.idle() || !tiering_.idle() || !key_indexer_.idle() || !key_upkeep_.idle())
+    return context_.now + 1;
   return std::min({fetch_.NextTick(), compactor_.NextTick(), cut_retry_at_});
 }
 
@@ -319,8 +322,9 @@ void Partition::PlaceCut() {
     cut_at_ = machine_.anchor();
     return Cut();
   }
-  const Offset log_start = machine_.log_start();
-  if (cut_placing_ || log_start <= cut_for_ || !machine_.fault().ok()) return;
+  const Offset log_start = machine_.local_start();
+  // After a restart, the log may be cut further than the checkpoint knows.
+  if (cut_placing_ || log_start <= cut_for_ || log_start < context_.handle.start_offset() || !machine_.fault().ok()) return;
   cut_placing_ = true;
   const Surroundings& around = context_.around;
   around.readers.Post(CutPlace{

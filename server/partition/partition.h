@@ -29,6 +29,7 @@
 #include "server/partition/partition_machine.h"
 #include "server/partition/produce.h"
 #include "server/partition/retention.h"
+#include "server/partition/tiering.h"
 
 namespace flotilla::partition {
 
@@ -140,10 +141,23 @@ class Partition final : private raft::Timer, private PartitionMachine::Observer,
     retention_.Hurry();
     compactor_.Hurry();
   }
+  // See Tiering::EvictBefore.
+  bool EvictBefore(Offset end) {
+    Activate();
+    return tiering_.EvictBefore(end);
+  }
 
   // --- views
   Offset log_start() const { return machine_.log_start(); }
+  Offset local_start() const { return machine_.local_start(); }
+  // Where the log on the disk begins. It follows local_start().
+  Offset stored_start() const { return context_.handle.start_offset(); }
+  const tier::Manifest& manifest() const { return machine_.manifest(); }
+  const Tiering& tiering() const { return tiering_; }
   Offset high_watermark() const { return machine_.high_watermark(); }
+  Offset batches_end() const { return machine_.batches_end(); }
+  // The log start offset and the manifest are ahead of the applied entries.
+  bool replaying() const { return machine_.replaying(); }
   uint64_t waiting_appends() const { return produce_.counters().waiting; }
   uint64_t waiting_fetches() const { return fetch_.counters().waiting; }
   // Payload bytes applied since this object was made.
@@ -207,6 +221,7 @@ class Partition final : private raft::Timer, private PartitionMachine::Observer,
   ProducePath produce_;
   FetchPath fetch_;
   Retention retention_;
+  Tiering tiering_;
   UnappliedKeys unapplied_keys_;
   KeyReads key_reads_;
   KeyIndexer key_indexer_;
@@ -219,7 +234,7 @@ class Partition final : private raft::Timer, private PartitionMachine::Observer,
   bool leadership_moved_ = false;
   uint64_t next_trim_ = 1;
   std::map<uint64_t, TrimCall> trims_;
-  Offset cut_for_;   // the log start that the anchor was last moved for
+  Offset cut_for_;   // the local start that the anchor was last moved for
   LogIndex cut_at_;  // the anchor that was last cut at, where keys are kept
   bool cut_placing_ = false;
   raft::Tick cut_retry_at_ = raft::kNever;

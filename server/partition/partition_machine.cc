@@ -20,6 +20,8 @@ constexpr uint8_t kCheckpointWithKeyModeVersion = 3;
 constexpr char kOpenTransactionsTag = 'T';
 // Precedes even that: the mode epoch, unless it is 0.
 constexpr char kCheckpointModeEpochTag = 'M';
+// Comes first of all: the manifest, once the partition has uploaded an object.
+constexpr char kCheckpointManifestTag = 'S';
 constexpr char kCheckpointKey[] = "checkpoint";
 
 Status Corrupt(const std::string& what) { return Status(Reason::kCorruptMessage, what + "; the format is unknown"); }
@@ -54,6 +56,10 @@ Result<Offset> DecodeTrim(std::string_view payload) {
 
 Bytes EncodeCheckpoint(const Checkpoint& checkpoint) {
   std::string out;
+  if (checkpoint.manifest.used()) {
+    out.push_back(kCheckpointManifestTag);
+    checkpoint.manifest.EncodeTo(&out);
+  }
   if (checkpoint.mode_epoch != 0) {
     out.push_back(kCheckpointModeEpochTag);
     AppendLittle<uint32_t>(checkpoint.mode_epoch, &out);
@@ -82,6 +88,7 @@ Result<Checkpoint> DecodeCheckpoint(std::string_view bytes, const ProducerLimits
   const auto take_tag = [&in, bytes](char tag) {
     return bytes.substr(bytes.size() - in.remaining()).starts_with(tag) && !in.Take(1).empty();
   };
+  FLOTILLA_ASSIGN_OR_RETURN(tier::Manifest manifest, take_tag(kCheckpointManifestTag) ? tier::Manifest::Decode(&in) : tier::Manifest());
   const uint32_t mode_epoch = take_tag(kCheckpointModeEpochTag) ? in.Little<uint32_t>() : 0;
   const bool transactional = take_tag(kOpenTransactionsTag);
   Result<TransactionIndex> transactions = transactional ? TransactionIndex::Decode(&in) : Result<TransactionIndex>(TransactionIndex());
@@ -113,7 +120,8 @@ Result<Checkpoint> DecodeCheckpoint(std::string_view bytes, const ProducerLimits
                     .compaction = std::move(compaction),
                     .key_mode = *key_mode,
                     .transactions = *std::move(transactions),
-                    .mode_epoch = mode_epoch};
+                    .mode_epoch = mode_epoch,
+                    .manifest = std::move(manifest)};
 }
 
 const CompactionState& PartitionMachine::compaction() const {
@@ -195,12 +203,8 @@ LogIndex PartitionMachine::AppliedOnOpen(const storage::GroupState& state, const
     kept_places_ = {};
   }
   if (transactions().used()) OpenKeyCursor(reader, state.group);
-  if (state_.compaction) {
-    PlaceAnchor();
-    return applied_;
-  }
-  // The log may have been cut since, by a trim that is applied again.
-  state_.log_start = std::max(state_.log_start, state.bounds.start.end_offset);
+  if (state_.compaction) PlaceAnchor();
+  // The log may have been cut since, by a trim or an eviction that is applied again. Only that entry tells which it was.
   return applied_;
 }
 
@@ -222,8 +226,10 @@ Status PartitionMachine::Restore(const storage::SnapshotMeta& meta, raft::Snapsh
   }
   StartAt(meta.anchor);
   state_.applied = checkpoint->applied;
-  // Where keys are kept, the log begins behind records that are still there.
-  state_.log_start = checkpoint->compaction ? checkpoint->log_start : std::max(checkpoint->log_start, meta.anchor.end_offset);
+  // A compacted or tiered log begins after records that are still there.
+  const bool has_earlier_records = checkpoint->compaction || checkpoint->manifest.used();
+  state_.log_start = has_earlier_records ? checkpoint->log_start : std::max(checkpoint->log_start, meta.anchor.end_offset);
+  state_.manifest = std::move(checkpoint->manifest);
   state_.producers = std::move(checkpoint->producers);
   state_.compaction = std::move(checkpoint->compaction);
   state_.key_mode = checkpoint->key_mode;
@@ -275,7 +281,7 @@ void PartitionMachine::WriteTransactionRows(bool with_checkpoint, std::vector<st
   if (!index.used()) return;
   index.WriteRows(rows);
   // During a replay, both offsets are ahead of the applied entries.
-  if (applied_ == state_.applied) index.DropAbortedBefore(std::max(log_start(), compaction().compaction_point()));
+  if (applied_ == state_.applied) index.DropAbortedBefore(std::max(local_start(), compaction().compaction_point()));
   if (with_checkpoint) index.DeleteDroppedRows(rows);
 }
 
@@ -290,6 +296,7 @@ Status PartitionMachine::ApplyOne(const storage::Entry& entry) {
       const Result<Offset> log_start = DecodeTrim(entry.payload.view());
       if (!log_start.ok()) return log_start.status();
       if (entry.index() > state_.applied) state_.log_start = std::max(state_.log_start, std::min(*log_start, last_stable_offset()));
+      state_.manifest.Trim(state_.log_start);
       DropSpentCompactionState();
       break;
     }
@@ -318,8 +325,24 @@ Status PartitionMachine::ApplyModeEpoch(const storage::Entry& entry) {
 Status PartitionMachine::ApplyControl(const storage::Entry& entry) {
   if (IsModeEpochEntry(entry.payload.view())) return ApplyModeEpoch(entry);
   if (IsMarkerEntry(entry.payload.view())) return ApplyMarkers(entry);
+  if (tier::IsManifestChange(entry.payload.view())) return ApplyManifestChange(entry);
+  if (tier::IsEviction(entry.payload.view())) return ApplyEviction(entry);
   if (IsKeyChange(entry.payload.view())) return ApplyKeyChange(entry);
   return IsFoundKeys(entry.payload.view()) ? ApplyFoundKeys(entry) : ApplyCompactionStep(entry);
+}
+
+Status PartitionMachine::ApplyManifestChange(const storage::Entry& entry) {
+  FLOTILLA_ASSIGN_OR_RETURN(const tier::ManifestChange change, tier::DecodeManifestChange(entry.payload.view()));
+  if (IsReplayed(entry) || ever_kept_keys()) return {};
+  state_.manifest.Apply(change);
+  state_.manifest.Trim(log_start());
+  return {};
+}
+
+Status PartitionMachine::ApplyEviction(const storage::Entry& entry) {
+  FLOTILLA_ASSIGN_OR_RETURN(const tier::Boundary local_start, tier::DecodeEviction(entry.payload.view()));
+  if (!IsReplayed(entry)) state_.manifest.Evict(local_start);
+  return {};
 }
 
 Status PartitionMachine::ApplyMarkers(const storage::Entry& entry) {
@@ -335,6 +358,7 @@ Status PartitionMachine::ApplyKeyChange(const storage::Entry& entry) {
   KeyMode& mode = state_.key_mode;
   if (change->epoch <= mode.epoch) return {};
   mode.epoch = change->epoch;
+  if (manifest().used()) return {};                 // a tiered log is never compacted
   if (change->keeps_keys != mode.off()) return {};  // the topic changed twice before a leader heard of it
   key_mode_changed_ = true;
   ResetKeyIndex();
@@ -441,8 +465,9 @@ Status PartitionMachine::ApplyData(const storage::Entry& entry) {
 bool PartitionMachine::CheckpointDue() const {
   if (applied_ < state_.applied) return false;
   if (key_mode_changed_) return true;  // the old rows of keys go with it
-  const size_t share = limits::kCheckpointShare *
-                       (state_.producers.encoded_bytes() + transactions().encoded_bytes() + compaction().marks() * sizeof(Segment::Mark));
+  const size_t share =
+      limits::kCheckpointShare * (state_.producers.encoded_bytes() + transactions().encoded_bytes() +
+                                  compaction().marks() * sizeof(Segment::Mark) + manifest().references().size() * sizeof(tier::Reference));
   return bytes_since_checkpoint_ >= std::max(options_.checkpoint_bytes, share) ||
          (entries_since_checkpoint_ >= options_.checkpoint_entries && bytes_since_checkpoint_ >= share);
 }

@@ -14,6 +14,7 @@
 // Apply is deterministic: no clock, no configuration, only entries.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -30,6 +31,7 @@
 #include "server/partition/transaction_index.h"
 #include "storage/base/ids.h"
 #include "storage/base/status.h"
+#include "storage/tier/manifest.h"
 
 namespace flotilla::partition {
 
@@ -50,6 +52,7 @@ struct Checkpoint {
   TransactionIndex transactions = {};
   // The newest in the log (topic_mode.h); 0: none.
   uint32_t mode_epoch = 0;
+  tier::Manifest manifest = {};
 };
 Bytes EncodeCheckpoint(const Checkpoint& checkpoint);
 // CORRUPT_MESSAGE.
@@ -83,6 +86,9 @@ class PartitionMachine final : public raft::StateMachine {
   uint32_t mode_epoch() const { return state_.mode_epoch; }
   // The oldest record that may be read.
   Offset log_start() const { return state_.log_start; }
+  // The oldest record that the local log must have. Earlier ones are trimmed, or evicted to tiered storage.
+  Offset local_start() const { return std::max(log_start(), manifest().local_start().offset); }
+  const tier::Manifest& manifest() const { return state_.manifest; }
   const ProducerState& producers() const { return state_.producers; }
   // The open and aborted transactions among the entries up to applied().
   const TransactionIndex& transactions() const { return state_.transactions; }
@@ -116,7 +122,7 @@ class PartitionMachine final : public raft::StateMachine {
   KeyBounds key_bounds() const;
 
   // --- the cut
-  // Everything up to here may go: the log's last entry whose records are all before log_start(), or an
+  // Everything up to here may go: the log's last entry whose records are all before local_start(), or an
   // earlier one.
   LogIndex anchor() const { return anchor_; }
   // `anchor` is applied. It never goes back.
@@ -142,6 +148,8 @@ class PartitionMachine final : public raft::StateMachine {
   Status ApplyModeEpoch(const storage::Entry& entry);
   Status ApplyCompacted(const storage::Entry& entry);
   Status ApplyControl(const storage::Entry& entry);
+  Status ApplyManifestChange(const storage::Entry& entry);
+  Status ApplyEviction(const storage::Entry& entry);
   Status ApplyMarkers(const storage::Entry& entry);
   Status ApplyCompactionStep(const storage::Entry& entry);
   Status ApplyKeyChange(const storage::Entry& entry);

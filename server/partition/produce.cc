@@ -326,7 +326,7 @@ void ProducePath::TakeRepeated(Calls::iterator call, const ProduceCall& repeated
   }
   // Nobody can tell any more: it is believed. Of what was cleaned only the newest records are there.
   const Offset told = context_.machine.compaction().compaction_point();
-  if (offset < std::max(context_.machine.log_start(), told)) return AwaitFirstAttempt(call);
+  if (offset < std::max(context_.machine.local_start(), told)) return AwaitFirstAttempt(call);
   const RepeatedBatch batch{.base_offset = offset,
                             .count = count,
                             .crc32c = repeated.batch.crc32c,

@@ -3,6 +3,7 @@
 #include <glog/logging.h>
 
 #include <algorithm>
+#include <functional>
 #include <limits>
 
 namespace flotilla::partition {
@@ -97,6 +98,7 @@ void Retention::Begin() {
   marks_ = TimeIndex({.end = machine.log_start(), .bytes = 0, .appended_ms = kNoTimestamp, .seen = now});
   // The records from before the opening are not in the time index yet, and their size is unknown.
   measured_ = machine.counted_from() <= machine.log_start();
+  counted_from_ = machine.counted_from();
   if (machine.has_compaction_state()) {
     const uint64_t bytes = machine.compaction().compacted().bytes() + machine.compaction().new_bytes();
     bytes_before_ = bytes - std::min(bytes, machine.applied_bytes());
@@ -127,6 +129,13 @@ void Retention::FollowCompactionState() {
 void Retention::Advance() {
   const PartitionMachine& machine = context_.machine;
   if (!begun_) Begin();
+  // A snapshot has brought evicted records that were never applied here.
+  if (machine.manifest().used() && machine.counted_from() != counted_from_) {
+    Begin();
+    bytes_before_ = 0 - machine.applied_bytes();  // wraps around: applied_bytes() is added again
+    oldest_seen_of_.reset();
+    unmeasured_end_.reset();
+  }
   FollowCompactionState();
   marks_.Trim(machine.log_start());
   if (front_ && !IsCurrent(*front_)) {
@@ -178,16 +187,21 @@ void Retention::OnTick() {
   if (!leads || context_.config.shelved) return;
   if (context_.machine.has_compaction_state()) return CheckFront();
   if (marks_.empty()) return;
-  if (oldest_seen_of_ != marks_.start().end || !measured_) {
-    return Ask(
-        {.first = marks_.start().end, .end = marks_.marks().front().end, .entries = measured_ ? 1 : kSamples, .measure = !measured_});
-  }
+  const Offset local_start = context_.machine.local_start();
+  const SampleRange oldest{
+      .first = marks_.start().end, .end = marks_.marks().front().end, .entries = measured_ ? 1 : kSamples, .measure = !measured_};
+  const bool knows_oldest = oldest_seen_of_ == oldest.first;
+  if (!measured_ || (!knows_oldest && oldest.first >= local_start)) return Ask(oldest);
+  if (oldest.first < local_start && (!knows_oldest || unmeasured_end_)) Survey(oldest);
   if (context_.config.retention_ms < 0 && context_.config.retention_bytes < 0) return;
   const RetentionVerdict verdict = JudgeRetention(marks_, context_.config, now());
   if (verdict.log_start > context_.machine.log_start()) return MoveStart(verdict.log_start);
   if (!verdict.sample_at || marks_.marks()[*verdict.sample_at].end == whole_) return;
-  Ask({.first = verdict.log_start, .end = marks_.marks()[*verdict.sample_at].end, .entries = kSamples, .measure = false});
+  const SampleRange range{.first = verdict.log_start, .end = marks_.marks()[*verdict.sample_at].end, .entries = kSamples, .measure = false};
+  range.first < local_start ? Survey(range) : Ask(range);
 }
+
+Offset Retention::EndOfOlderThan(int64_t age_ms) const { return JudgeRetention(marks_, {.retention_ms = age_ms}, now()).log_start; }
 
 void Retention::MoveStart(Offset expired_end) {
   const Offset log_start = std::min(expired_end, context_.machine.last_stable_offset());
@@ -272,6 +286,11 @@ void Retention::OnSeen(const SampleRange& range, const EntrySamples& samples) {
     const uint64_t uncounted = samples.log_bytes - std::min(samples.log_bytes, counted);
     bytes_before_ += uncounted;
     marks_.AddBefore(uncounted);
+    if (const tier::Boundary& local_start = context_.machine.manifest().local_start(); marks_.start().end < local_start.offset) {
+      const uint64_t counted_evicted = counted - std::min(counted, samples.log_bytes);
+      unmeasured_end_ = local_start.bytes_before - std::min(local_start.bytes_before, counted_evicted);
+      Hurry();
+    }
   }
   const std::vector<TimeIndexEntry>& marks = marks_.marks();
   const auto at = std::find_if(marks.begin(), marks.end(), [&range](const TimeIndexEntry& mark) { return mark.end == range.end; });
@@ -293,6 +312,46 @@ void Retention::OnSeen(const SampleRange& range, const EntrySamples& samples) {
   }
   const bool split = range.entries > 1 && marks_.Split(position, between);
   if (range.entries > 1 && !split) whole_ = range.end;
+  Hurry();
+}
+
+// --- Evicted records
+
+void Retention::Survey(const SampleRange& range) {
+  const Result<tier::PartitionObjects> objects = context_.Objects();
+  if (surveying_ || !objects.ok()) return;
+  surveying_ = true;
+  context_.around.remote->Maintain(
+      SurveyJob{.objects = *objects, .references = context_.machine.manifest().references(), .first = range.first, .end = range.end},
+      WhileAlive(alive_, std::bind_front(&Retention::OnSurveyed, this, range)));
+}
+
+void Retention::OnSurveyed(const SampleRange& range, const Result<SurveyJob::Outcome>& survey) {
+  surveying_ = false;
+  const std::vector<TimeIndexEntry>& marks = marks_.marks();
+  const auto at = std::ranges::find(marks, range.end, &TimeIndexEntry::end);
+  if (!survey.ok() || at == marks.end()) return;
+  TimeIndexEntry before = at == marks.begin() ? marks_.start() : *std::prev(at);
+  if (before.end != range.first) return;
+  // Of a block that is partly trimmed nothing counts, so that the size is never overestimated.
+  const tier::Extent& block = survey->first_block;
+  const uint64_t origin = block.first == range.first ? block.bytes_before : block.bytes_end();
+  if (at == marks.begin()) {
+    const uint64_t end = std::exchange(unmeasured_end_, std::nullopt).value_or(0);
+    bytes_before_ += end - std::min(end, origin);
+    marks_.AddBefore(end - std::min(end, origin));
+    marks_.BeginAt(block.first_append_ms);
+    oldest_seen_of_ = range.first;
+    before = marks_.start();
+  }
+  const uint64_t from = before.bytes;
+  std::vector<TimeIndexEntry> between;
+  for (const tier::Extent& sample : survey->samples) {
+    const int64_t appended_ms = AppendedBehind(before, sample.last_append_ms, context_.around.clock.WallMillis());
+    before = {sample.end, from + sample.bytes_end() - origin, appended_ms, at->seen};
+    between.push_back(before);
+  }
+  if (!marks_.Split(static_cast<size_t>(at - marks.begin()), between)) whole_ = range.end;
   Hurry();
 }
 

@@ -5,7 +5,8 @@
 // long this replica has had the record by its monotonic clock, which never overestimates.
 //
 // A reader thread samples a few log entries between two time index entries at a time; the log is never scanned. In a compacted partition
-// the oldest records are scanned instead (log_front.h).
+// the oldest records are scanned instead (log_front.h). Evicted records are sampled from footers in the object store, and retention does
+// not wait for that.
 #pragma once
 
 #include <cstdint>
@@ -15,6 +16,7 @@
 
 #include "server/partition/context.h"
 #include "server/partition/log_front.h"
+#include "server/partition/tier_jobs.h"
 #include "server/partition/time_index.h"
 
 namespace flotilla::partition {
@@ -54,6 +56,8 @@ class Retention final : private raft::ProposalSink {
   Outlook outlook() const;
   // The approximate size of the current records that expire by age within this time.
   uint64_t BytesExpiringWithin(int64_t within_ms) const;
+  // The end of the records that are known to be this old.
+  Offset EndOfOlderThan(int64_t age_ms) const;
   // In a compacted partition: the space that trimmed records take until the next compaction, as far as the leader has counted.
   uint64_t trimmed_bytes() const;
 
@@ -89,6 +93,8 @@ class Retention final : private raft::ProposalSink {
   RetentionTime now() const;
   void Ask(const SampleRange& range);
   void OnSeen(const SampleRange& range, const EntrySamples& samples);
+  void Survey(const SampleRange& range);
+  void OnSurveyed(const SampleRange& range, const Result<SurveyJob::Outcome>& survey);
   void CheckFront();
   void OnFront(const FrontSeen& seen);
   // Proposes a trim, at most to the last stable offset.
@@ -105,6 +111,10 @@ class Retention final : private raft::ProposalSink {
   Offset whole_;                          // the end of a range that is a single batch, so sampling cannot refine it
   bool busy_ = false;                     // a sample or a trim is in flight
   MonotonicTime check_at_;
+  Offset counted_from_;     // the machine's, when the time index began
+  bool surveying_ = false;  // in the object store
+  // While the size of the evicted records is missing from the time index: the Extent::bytes_before up to which it is missing.
+  std::optional<uint64_t> unmeasured_end_;
   std::optional<LogFront> front_;  // in a compacted partition
   // While there is a compaction point: its offset, and `bytes_before_` for a time index that would start there.
   struct Uncompacted {

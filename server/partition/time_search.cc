@@ -1,6 +1,7 @@
 #include "server/partition/time_search.h"
 
 #include <algorithm>
+#include <functional>
 #include <string_view>
 #include <vector>
 
@@ -80,7 +81,37 @@ Result<TimeMatch> SearchUncompacted(const TimeSearch& search, const storage::Log
   return TimeMatch();
 }
 
+Result<TimeMatch> SearchObject(const TimeSearch& search, const tier::PartitionObjects& objects, const tier::Reference& object) {
+  FLOTILLA_ASSIGN_OR_RETURN(const tier::Footer footer, objects.ReadFooter(object));
+  for (const tier::Block& block : footer.blocks) {
+    if (!MayMatch(search, block.extent)) continue;
+    FLOTILLA_ASSIGN_OR_RETURN(const std::vector<storage::Entry> entries, objects.ReadBlocks(footer.object, {&block, 1}));
+    for (const storage::Entry& entry : entries) {
+      if (!entry.header.has_records() || entry.header.max_timestamp_ms < search.timestamp_ms) continue;
+      const Result<CompactedBatch> batch = OpenEntry(entry);
+      if (!batch.ok()) return Status(Reason::kObjectDamaged, std::string(batch.status().message()));
+      if (const TimeMatch match = SearchRun(batch->runs.front(), search.timestamp_ms, search.from)) return match;
+    }
+  }
+  return TimeMatch();
+}
+
 }  // namespace
+
+bool MayMatch(const TimeSearch& search, const tier::Extent& extent) {
+  return extent.end > search.from && extent.first < search.to && extent.max_timestamp_ms >= search.timestamp_ms;
+}
+
+Result<std::optional<OffsetAndTimestamp>> SearchStoreByTime(const TimeSearch& search, const tier::PartitionObjects& objects,
+                                                            const tier::References& references) {
+  TimeMatch match;
+  const auto visit = [&](const tier::Reference& object) -> Result<bool> {
+    FLOTILLA_ASSIGN_OR_RETURN(match, SearchObject(search, objects, object));
+    return !match;
+  };
+  FLOTILLA_RETURN_IF_ERROR(objects.Walk(references, std::bind_front(MayMatch, std::cref(search)), visit).status());
+  return match;
+}
 
 Result<std::optional<OffsetAndTimestamp>> SearchByTime(const TimeSearch& search, const storage::LogReader& log, GroupId group) {
   for (const Segment& segment : search.compacted.all()) {

@@ -6,6 +6,7 @@
 
 #include "server/partition/compacted_segments.h"
 #include "storage/log/log_store.h"
+#include "storage/tier/partition_objects.h"
 
 namespace flotilla::partition {
 
@@ -25,5 +26,10 @@ struct OffsetAndTimestamp {
 
 // Nothing: all records are older. TRIMMED, OFFSET_OUT_OF_RANGE: the log was cut during the search. DATA_LOSS.
 Result<std::optional<OffsetAndTimestamp>> SearchByTime(const TimeSearch& search, const storage::LogReader& log, GroupId group);
+// The same among the objects of `references`. Blocks on the store, and returns its errors.
+Result<std::optional<OffsetAndTimestamp>> SearchStoreByTime(const TimeSearch& search, const tier::PartitionObjects& objects,
+                                                            const tier::References& references);
+// Whether the extent may have a match.
+bool MayMatch(const TimeSearch& search, const tier::Extent& extent);
 
 }  // namespace flotilla::partition

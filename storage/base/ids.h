@@ -52,6 +52,8 @@ using Offset = StrongPosition<struct OffsetTag>;
 using GroupId = StrongId<struct GroupIdTag>;
 // A broker of a cluster. Given by the cluster, never reused; 0 means "none".
 using NodeId = StrongId<struct NodeIdTag>;
+// One transaction. Every message about it has its id, so a delayed message cannot affect another transaction. 0 means "none".
+using TransactionId = StrongId<struct TransactionIdTag>;
 
 // One replica of a group: a node, and which of its lives in that group it is. A node that left a group and comes
 // back, or that lost its disk, has forgotten its votes: it gets a new incarnation and so is another replica.

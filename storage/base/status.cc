@@ -37,6 +37,8 @@ constexpr std::array kReasons = {
     ReasonRow{Reason::kCorruptMessage, "CORRUPT_MESSAGE", Code::kInvalidArgument},
     ReasonRow{Reason::kShuttingDown, "SHUTTING_DOWN", Code::kUnavailable},
     ReasonRow{Reason::kCancelled, "CANCELLED", Code::kCancelled},
+    ReasonRow{Reason::kStoreUnavailable, "STORE_UNAVAILABLE", Code::kUnavailable},
+    ReasonRow{Reason::kObjectDamaged, "OBJECT_DAMAGED", Code::kDataLoss},
 };
 
 constexpr bool RowsStandAtTheirReason() {

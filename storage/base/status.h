@@ -69,7 +69,10 @@ enum class Reason : uint8_t {
   kCorruptMessage,     // bytes from outside that do not decode
   kShuttingDown,
   kCancelled,
+  kStoreUnavailable,  // a request to an object store failed
+  kObjectDamaged,     // an object of tiered storage is missing or damaged
 };
+inline constexpr Reason kLastReason = Reason::kObjectDamaged;
 
 // "NOT_LEADER" and the like: the stable name.
 std::string_view ReasonName(Reason reason);

@@ -1,50 +1,24 @@
 """Disks that are really full, each a small file system in memory: what is refused, what continues, and how space is freed."""
 import functools
 import os
-import pathlib
 import random
-import shutil
 import signal
 import subprocess
-import tempfile
 import time
 
 import private
 from calls import TIMEOUT_S
 from flotilla.v1 import group_pb2, group_pb2_grpc, produce_pb2
 from looks import disk_bytes, flotilla, metric, problems
-from nodes import Cluster, Place, cli, wait_until
+from nodes import Cluster, cli, wait_until
 from scene import ClusterTest, main
+from small_disk import MIB, RESERVE, SmallDisk
 
-MIB = 1 << 20
-RESERVE = 32 * MIB
 VALUE = b"x" * 500_000
 
 
 def in_pieces(items, count):
     return [items[at:at + count] for at in range(0, len(items), count)]
-
-
-class SmallDisk(Place):
-    def __init__(self):
-        self.root = pathlib.Path(tempfile.mkdtemp(prefix="flotilla_disk_"))
-        subprocess.run(["mount", "-t", "tmpfs", "-o", "size=256m", "tmpfs", self.root], check=True)
-
-    def data_dir(self, directory, number):
-        return self.root / "data"
-
-    def fill(self, leave=RESERVE * 7 // 8):
-        """A second call takes the space that was freed since the first."""
-        with open(self.root / "ballast", "ab") as ballast:
-            if (excess := shutil.disk_usage(self.root).free - leave) > 0:
-                os.posix_fallocate(ballast.fileno(), ballast.tell(), excess)
-
-    def empty(self):
-        (self.root / "ballast").unlink()
-
-    def close(self):
-        subprocess.run(["umount", self.root], check=True)
-        self.root.rmdir()
 
 
 class FullDiskTest(ClusterTest):

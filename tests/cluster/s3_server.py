@@ -31,7 +31,8 @@ def signature_of(method, url, headers, signed_names):
 
 
 class S3Server(http.server.ThreadingHTTPServer):
-    """`fault(method, path)` returns None, (status, code), "drop" to close the connection, or "stall" never to respond."""
+    """`fault(method, path)` returns None, (status, code), "drop" to close the connection, "stall" never to respond, or "wrong" to
+    change a byte of an object that is read."""
 
     def __init__(self):
         super().__init__(("127.0.0.1", 0), _Handler)
@@ -39,6 +40,7 @@ class S3Server(http.server.ThreadingHTTPServer):
         self.objects = {}
         self.fault = lambda method, path: None
         self.continued_listings = 0
+        self.delay_s = lambda size: 0  # of a response with so many bytes
         self.closing = threading.Event()
         threading.Thread(target=self.serve_forever, args=(0.02,), daemon=True).start()
 
@@ -65,10 +67,18 @@ class _Handler(http.server.BaseHTTPRequestHandler):
         pass
 
     def respond(self, status, body=b""):
+        self.server.closing.wait(self.server.delay_s(len(body)))
         self.send_response(status)
         self.send_header("Content-Length", str(len(body)))
         self.end_headers()
         self.wfile.write(body)
+
+    def respond_with(self, content, wrong):
+        asked = re.fullmatch(r"bytes=(\d+)-(\d+)", self.headers.get("Range", ""))
+        if asked and int(asked[1]) >= len(content):
+            return self.refuse(416, "InvalidRange")
+        part = memoryview(content)[int(asked[1]):int(asked[2]) + 1] if asked else content
+        self.respond(206 if asked else 200, bytes(part[:-1]) + bytes([part[-1] ^ 1]) if wrong else part)
 
     def refuse(self, status, code):
         self.respond(status, f"<Error><Code>{code}</Code><Message>Refused.</Message></Error>".encode())
@@ -93,7 +103,7 @@ class _Handler(http.server.BaseHTTPRequestHandler):
         if fault in ("drop", "stall"):
             self.server.closing.wait(0 if fault == "drop" else None)
             self.close_connection = True
-        elif fault:
+        elif fault and fault != "wrong":
             self.refuse(*fault)
         elif not self.is_signed(url, body):
             self.refuse(403, "SignatureDoesNotMatch")
@@ -110,7 +120,7 @@ class _Handler(http.server.BaseHTTPRequestHandler):
         elif not key:
             self.respond(200, self.page(dict(urllib.parse.parse_qsl(url.query))).encode())
         elif key in objects:
-            self.respond(200, objects[key][0])
+            self.respond_with(objects[key][0], wrong=fault == "wrong")
         else:
             self.refuse(404, "NoSuchKey")
 

@@ -4,6 +4,7 @@ flotilla_fuzzer(entry_fuzzer SOURCES entry_fuzzer.cc LIBRARIES flotilla_log CORP
 flotilla_fuzzer(rows_fuzzer SOURCES rows_fuzzer.cc LIBRARIES flotilla_rocks CORPUS corpus/rows)
 flotilla_fuzzer(identity_fuzzer SOURCES identity_fuzzer.cc LIBRARIES flotilla_rocks CORPUS corpus/identity)
 flotilla_fuzzer(evidence_fuzzer SOURCES evidence_fuzzer.cc LIBRARIES flotilla_rocks CORPUS corpus/evidence)
+flotilla_fuzzer(tier_fuzzer SOURCES tier_fuzzer.cc LIBRARIES flotilla_objects flotilla_tier_format CORPUS corpus/tier)
 if(TARGET flotilla_partition)
   flotilla_fuzzer(record_set_fuzzer SOURCES record_set_fuzzer.cc LIBRARIES flotilla_partition CORPUS corpus/record_set)
   flotilla_fuzzer(batch_fuzzer SOURCES batch_fuzzer.cc LIBRARIES flotilla_partition CORPUS corpus/batch)

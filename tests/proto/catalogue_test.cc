@@ -72,7 +72,7 @@ TEST(Catalogue, UnavailableMeansNotApplied) {
 
 // What storage and Raft report reaches clients under the same name.
 TEST(Catalogue, HasEveryReasonOfTheLayersBelow) {
-  for (int i = 1; i <= static_cast<int>(Reason::kCancelled); ++i) {
+  for (int i = 1; i <= static_cast<int>(kLastReason); ++i) {
     const std::string name = "ERROR_REASON_" + std::string(ReasonName(static_cast<Reason>(i)));
     EXPECT_NE(v1::ErrorReason_descriptor()->FindValueByName(name), nullptr) << name << " is not in errors.proto";
   }

@@ -1,5 +1,6 @@
 flotilla_test(toolchain_test SOURCES toolchain_test.cc HEADERS none)
 add_subdirectory(tls)
+add_subdirectory(tier)
 if(TARGET flotilla_metadata)
   add_subdirectory(metadata)
 endif()

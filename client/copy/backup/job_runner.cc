@@ -20,7 +20,7 @@ Error BackupObserver::CheckInterrupt() const {
 
 JobRunner::JobRunner(Reader& reader, Writer& writer, const Clock& clock, const BackupLimits& limits, BackupProgress& progress)
     : clock_(clock),
-      wait_(limits.wait),
+      limits_(limits),
       progress_(progress),
       engine_(reader, writer, clock, {.bytes_per_second = limits.bytes_per_second}),
       advanced_(clock.Now()) {}
@@ -55,7 +55,7 @@ Result<std::optional<JobRunner::Stopped>> JobRunner::Run() {
     if (now.state == JobState::kHole || now.state == JobState::kFailed) stopped = Stopped{.job = known.job, .progress = now};
     running = now.state == JobState::kRunning ? std::next(running) : Forget(running);
   }
-  if (!stopped && !done() && clock_.Now() - advanced_ > wait_) return Stalled();
+  if (!stopped && !done() && clock_.Now() - advanced_ > limits_.wait) return Stalled();
   return stopped;
 }
 
@@ -66,7 +66,7 @@ JobRunner::Jobs::iterator JobRunner::Forget(Jobs::iterator running) {
 }
 
 Error JobRunner::Stalled() const {
-  std::string message = "no progress within --wait:";
+  std::string message = "no progress within " + limits_.wait_option + ":";
   size_t shown = 0;
   for (const auto& [id, running] : jobs_) {
     if (shown++ == kStalledPartitionsShown) {

@@ -33,6 +33,7 @@ struct BackupLimits {
   uint64_t bytes_per_second = 0;
   // The run fails if no partition makes progress for so long.
   Duration wait = std::chrono::minutes(5);
+  std::string wait_option = "--wait";  // for the message
 };
 
 class JobRunner {
@@ -67,7 +68,7 @@ class JobRunner {
   Error Stalled() const;
 
   const Clock& clock_;
-  const Duration wait_;
+  const BackupLimits limits_;
   BackupProgress& progress_;
   Engine engine_;
   Jobs jobs_;

@@ -1,14 +1,31 @@
 #include "client/copy/backup/object_store.h"
 
-#include "client/copy/backup/errors.h"
-
 namespace flotilla::copy {
+namespace {
 
-Error CheckObjectName(const std::string& name) {
-  const std::string framed = "/" + name + "/";
-  const bool valid = name.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789.-/") == std::string::npos &&
-                     framed.find("//") == std::string::npos && framed.find("/.") == std::string::npos;
-  return valid ? Error() : InvalidBackupArgument("'" + name + "' is not the name of a backup's file");
+client::ErrorCode CodeOfStoreFailure(objects::Failure failure) {
+  switch (failure) {
+    case objects::Failure::kTransient:
+    case objects::Failure::kUnavailable: return client::ErrorCode::kUnavailable;
+    case objects::Failure::kNotFound: return client::ErrorCode::kNotFound;
+    case objects::Failure::kDenied: return client::ErrorCode::kPermissionDenied;
+    case objects::Failure::kMisconfigured: return client::ErrorCode::kFailedPrecondition;
+    case objects::Failure::kRejected: break;
+  }
+  return client::ErrorCode::kUnknown;
+}
+
+}  // namespace
+
+Error ErrorOfStore(const Status& status) {
+  if (status.ok()) return {};
+  const std::string message(status.message());
+  if (const std::optional<objects::Failure> failure = objects::FailureOf(status)) {
+    const client::Retry retry = failure == objects::Failure::kTransient ? client::Retry::kSafe : client::Retry::kNever;
+    return Error(CodeOfStoreFailure(*failure), "STORE_FAILED", retry, message);
+  }
+  const auto code = status.reason() == Reason::kLimitExceeded ? client::ErrorCode::kResourceExhausted : client::ErrorCode(status.code());
+  return Error(code, ReasonName(status.reason()), client::Retry::kNever, message);
 }
 
 }  // namespace flotilla::copy

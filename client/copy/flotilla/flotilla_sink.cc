@@ -41,6 +41,7 @@ class FlotillaSink final : public Sink {
 
   Result<std::string> ClusterId() override {
     FLOTILLA_ASSIGN_OR_RETURN_ERROR(const v1::GetServerInfoResponse info, ReadServerInfo(client_));
+    below_level_9_ = info.feature_level() < 9;
     if (info.feature_level() >= kSinkFeatureLevelMin) return info.cluster_id();
     return Error(client::ErrorCode::kUnimplemented, "UNSUPPORTED", client::Retry::kNever,
                  "copies need feature level " + std::to_string(kSinkFeatureLevelMin) + ", and cluster " + info.cluster_name() + " is at " +
@@ -53,23 +54,20 @@ class FlotillaSink final : public Sink {
   }
 
   Result<v1::Topic> CreateCopy(const SourceTopic& like, int32_t replication_factor, const v1::CopyInfo& info) override {
-    v1::CreateTopicResponse response;
-    if (Error error = client_.Call(CopyCreation(like, replication_factor, info), &response); !error.ok()) return error;
-    return response.topic();
+    return Create(CopyCreation(Supported(like), replication_factor, info));
   }
 
   Error ValidateCopy(const SourceTopic& like, int32_t replication_factor, const v1::CopyInfo& info) override {
-    v1::CreateTopicRequest request = CopyCreation(like, replication_factor, info);
+    v1::CreateTopicRequest request = CopyCreation(Supported(like), replication_factor, info);
     request.set_validate_only(true);
-    v1::CreateTopicResponse response;
-    return client_.Call(request, &response);
+    return Create(request).error();
   }
 
   Result<v1::Topic> Follow(const v1::Topic& topic, const SourceTopic& like) override {
     v1::Topic followed = topic;
     // The old settings may allow new partitions and the new ones not, or the other way round.
     Error error = AcceptsNewPartitions(topic) ? AddPartitions(like, &followed) : Error();
-    if (error.ok()) error = UpdateSettings(like, &followed);
+    if (error.ok()) error = UpdateSettings(Supported(like), &followed);
     if (error.ok()) error = AddPartitions(like, &followed);
     if (!error.ok()) return error;
     return followed;
@@ -294,6 +292,20 @@ class FlotillaSink final : public Sink {
     return error;
   }
 
+  SourceTopic Supported(const SourceTopic& like) const { return below_level_9_ ? WithoutLevel9Defaults(like) : like; }
+
+  // In a cluster without an object store, the copy of a tiered topic is not tiered.
+  Result<v1::Topic> Create(v1::CreateTopicRequest request) {
+    v1::CreateTopicResponse response;
+    Error error = client_.Call(request, &response);
+    const auto field = error.metadata().find("field");
+    if (field != error.metadata().end() && field->second == "tiering" && request.mutable_config()->erase("tiering") != 0) {
+      error = client_.Call(request, &response);
+    }
+    if (!error.ok()) return error;
+    return response.topic();
+  }
+
   Error UpdateSettings(const SourceTopic& like, v1::Topic* topic) {
     const SettingsUpdate update = SettingsToFollow(*topic, like);
     if (update.set.empty() && update.unset.empty()) return {};
@@ -425,6 +437,7 @@ class FlotillaSink final : public Sink {
   }
 
   client::Client& client_;
+  bool below_level_9_ = false;
   int64_t revision_min_ = 0;
   std::set<std::string> raised_roots_;
 };

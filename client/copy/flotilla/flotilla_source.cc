@@ -61,6 +61,15 @@ class FlotillaSource final : public Source {
     return ListPartitionOffsets(client_, topic.key, topic.partition_count, topic.skipped_partitions);
   }
 
+  Result<std::vector<int64_t>> OffsetsAtTime(const SourceTopic& topic, int64_t timestamp_ms) override {
+    std::vector<int64_t> offsets;
+    while (std::ssize(offsets) < topic.partition_count) {
+      const Error error = RetryTransientErrors(client_, [&] { return FindNextOffsetsAtTime(topic, timestamp_ms, &offsets); });
+      if (!error.ok()) return error;
+    }
+    return offsets;
+  }
+
   Result<std::vector<int64_t>> ReadSince(const SourceTopic& topic) override {
     const auto cleanup = topic.config.find("cleanup");
     if (cleanup == topic.config.end() || cleanup->second == "delete")
@@ -155,10 +164,30 @@ class FlotillaSource final : public Source {
     if (Error error = client_.Call(request, &response); !error.ok()) return error;
     Settings effective;
     for (const v1::ConfigEntry& entry : response.entries()) {
+      if (IsTieringConfig(entry.name()) && entry.source() == v1::CONFIG_SOURCE_DEFAULT) continue;
       if (entry.name() != kDeadLettersOfConfig || !entry.value().empty()) effective[entry.name()] = entry.value();
     }
     if (response.version() == topic.config_version()) effective_settings_[own] = effective;
     return effective;
+  }
+
+  Error FindNextOffsetsAtTime(const SourceTopic& topic, int64_t timestamp_ms, std::vector<int64_t>* offsets) {
+    v1::ListOffsetsRequest request;
+    const auto first = static_cast<int32_t>(offsets->size());
+    for (int32_t number = first, end = EndOfPartitionRun(first, topic.partition_count, {}); number < end; ++number) {
+      v1::ListOffsetsItem& item = *request.add_items();
+      *item.mutable_topic() = TopicRefOf(topic.key);
+      item.set_partition(number);
+      item.mutable_position()->set_timestamp_ms(timestamp_ms);
+    }
+    v1::ListOffsetsResponse response;
+    if (Error error = client_.Call(request, &response); !error.ok()) return error;
+    if (response.results_size() != request.items_size()) return MalformedResponseError(kListOffsetsMethod);
+    for (const v1::ListOffsetsResult& result : response.results()) {
+      if (result.has_error()) return PartitionItemError(topic.key, static_cast<int32_t>(offsets->size()), result.error());
+      offsets->push_back(result.offsets().offset());
+    }
+    return {};
   }
 
   // Appends the times of the partitions up to `end`.

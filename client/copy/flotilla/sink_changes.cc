@@ -16,11 +16,20 @@ std::string OwnSettingOf(const v1::Topic& topic, const std::string& name, const 
 
 }  // namespace
 
+SourceTopic WithoutLevel9Defaults(SourceTopic like) {
+  const std::map<std::string, std::string> defaults = {
+      {"compaction_lag_ms_max", "-1"}, {"compaction_lag_ms_min", "0"}, {"timestamp_behind_ms_max", "-1"}};
+  std::erase_if(like.config, [&defaults](const auto& setting) {
+    return IsTieringConfig(setting.first) || (defaults.contains(setting.first) && defaults.at(setting.first) == setting.second);
+  });
+  return like;
+}
+
 SettingsUpdate SettingsToFollow(const v1::Topic& topic, const SourceTopic& like) {
   SettingsUpdate update;
   for (const auto& [name, value] : like.config) {
     const auto own = topic.config().find(name);
-    if (own == topic.config().end() || own->second != value) update.set[name] = value;
+    if (!IsTieringConfig(name) && (own == topic.config().end() || own->second != value)) update.set[name] = value;
   }
   if (OwnSettingOf(topic, "transactions", "false") == "true") update.set.erase("transactions");
   const auto cleanup = like.config.find("cleanup");

@@ -24,4 +24,7 @@ bool AcceptsNewPartitions(const v1::Topic& topic);
 // Requests of the allowed size: roles, then the other subjects, then deletions.
 std::vector<v1::ImportAccessRequest> SplitAccessImport(const v1::ImportAccessRequest& request);
 
+// For a cluster below feature level 9, which refuses the settings of that level even with their default values.
+SourceTopic WithoutLevel9Defaults(SourceTopic like);
+
 }  // namespace flotilla::copy

@@ -186,6 +186,10 @@ Error Mirror::FollowTopic(const TopicPair& pair, Entry& entry) {
       const auto created = CreateCopyOf(link_, pair, options_.replication_factor);
       if (!created.ok()) return created.error().Prefixed("creating the copy");
       link_.host.log("created a copy topic=" + name + " partitions=" + std::to_string(created->partition_count()));
+      const auto tiering = pair.source.config.find("tiering");
+      if (tiering != pair.source.config.end() && tiering->second != "off" && !created->config().contains("tiering")) {
+        link_.host.log("warning: the destination has no object store, so it keeps all records of tiered topic " + name + " on its disks");
+      }
       entry.sink = *created;
       return CopyTopic(pair, entry);
     }

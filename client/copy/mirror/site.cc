@@ -196,7 +196,8 @@ Result<std::string> DescribeWritesAtSource(const Link& link, const TopicPair& pa
   if (!offsets.ok()) return offsets.error().Prefixed("source");
   const int64_t beyond = OffsetsBehind(ToVector(pair.sink->copy().promotion().end_offsets()), HighWatermarks(*offsets));
   if (beyond == 0) return std::string();
-  return "Kafka has " + std::to_string(beyond) + " offsets beyond those of the promotion, which are not copied; move its producers";
+  return (link.from_store() ? "the object store has " : "Kafka has ") + std::to_string(beyond) +
+         " offsets beyond those of the promotion, which are not copied; move its producers";
 }
 
 Result<v1::Topic> CreateCopyOf(const Link& link, const TopicPair& pair, int32_t replication_factor) {

@@ -69,9 +69,11 @@ struct MirrorHost {
 // Everything outlives its users.
 struct Link {
   Source& source;
-  Site* source_site;  // null: the source is Kafka
+  Site* source_site;  // null: the source is Kafka or an object store
   Site& sink_site;
   const MirrorHost& host;
+
+  bool from_store() const { return source_site == nullptr && source.kind() == v1::COPY_ORIGIN_KIND_FLOTILLA; }
 };
 
 struct TopicPairs {

@@ -183,6 +183,10 @@ Error TopicCopier::CheckSource(const SourceTopic& source) {
   const auto offsets = link_.source.ListOffsets(source);
   if (!offsets.ok()) return offsets.error().Prefixed("source");
   now.ends = HighWatermarks(*offsets);
+  // A store lags its cluster, from which the copy may have been made.
+  if (link_.from_store() && OffsetsBehind(now.ends, ends_) > 0) {
+    return MirrorRefusal("COPY_AHEAD", "the copy has records that the object store lacks; it continues when they are uploaded");
+  }
   source_stable_ends_.clear();
   for (const PartitionOffsets& partition : *offsets) source_stable_ends_.push_back(partition.last_stable_offset);
   FLOTILLA_ASSIGN_OR_RETURN_ERROR(auto holes, FindLostRecords(source));

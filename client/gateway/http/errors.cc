@@ -76,6 +76,8 @@ constexpr auto kReasonRows = std::to_array<ErrorRow>({
     {"OVERLOADED", 0, "Retry after a pause. If it persists, raise the limit that the message names."},
     {"VERSION_MISMATCH", 0, "The value was changed concurrently. Read it again, then retry."},
     {"DISK_FULL", 0, "Free disk space or shorten the retention. See the disks: flotilla node list"},
+    {"STORE_UNAVAILABLE", 0, "The records are in the object store. Retry, and see why it fails: flotilla cluster health"},
+    {"OBJECT_DAMAGED", 0, "Put a copy of the object back, or read from after its offsets. Check the others: flotilla tier verify"},
 });
 
 // An error can carry metadata only with a reason of the nodes' catalogue, which has no METHOD_NOT_ALLOWED.

@@ -44,6 +44,8 @@ constexpr ErrorMapping kErrorMappings[] = {
     {"DISK_FULL", KafkaCode::kKafkaStorageError, ErrorScope::kProduce},
     {"DATA_LOSS", KafkaCode::kKafkaStorageError},
     {"REPLICA_FAULTED", KafkaCode::kKafkaStorageError},
+    {"STORE_UNAVAILABLE", KafkaCode::kKafkaStorageError},
+    {"OBJECT_DAMAGED", KafkaCode::kKafkaStorageError},
 
     // Clients retry these three codes on the same connection, as DelayedRequestFilter requires.
     {gateway_reasons::kPossiblyDelayed, KafkaCode::kNotEnoughReplicas, ErrorScope::kProduce},

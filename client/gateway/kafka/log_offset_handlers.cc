@@ -1,4 +1,6 @@
 // The requests that read or move the ends of a partition's log: ListOffsets, OffsetForLeaderEpoch and DeleteRecords.
+#include <algorithm>
+#include <map>
 #include <span>
 #include <string>
 #include <utility>
@@ -24,11 +26,30 @@ constexpr int64_t kLatestTieredTimestamp = -5;
 
 bool IsMaxTimestamp(int64_t timestamp, int16_t version) { return timestamp == kMaxTimestamp && version >= 7; }
 
-// All records are local. The lookup for the latest tiered offset only checks the partition and the grants.
-int64_t ToLookupTimestamp(int64_t timestamp, int16_t version) {
-  const bool is_about_tiers =
-      (timestamp == kEarliestLocalTimestamp && version >= 8) || (timestamp == kLatestTieredTimestamp && version >= 9);
-  return is_about_tiers ? kEarliestTimestamp : timestamp;
+bool IsAboutTiers(int64_t timestamp, int16_t version) {
+  return (timestamp == kEarliestLocalTimestamp && version >= 8) || (timestamp == kLatestTieredTimestamp && version >= 9);
+}
+
+// `results` have the log start offsets where `asked` is about the tiers. The arguments outlive the task.
+Task<void> SetOffsetsOfTiers(Context& context, const wire::ListOffsetsRequestTopic& asked, wire::ListOffsetsResponseTopic& results) {
+  std::map<int32_t, v1::PartitionDetails> details;
+  v1::ListPartitionsRequest request;
+  request.mutable_topic()->set_name(asked.name);
+  do {
+    v1::ListPartitionsResponse page;
+    const client::Error error = co_await context.Call(request, page);
+    for (const v1::PartitionDetails& one : page.partitions()) details[one.partition().partition()] = one;
+    request.set_page_token(error.ok() ? page.next_page_token() : "");
+  } while (!request.page_token().empty());
+  for (size_t i = 0; i < asked.partitions.size(); ++i) {
+    wire::ListOffsetsResponsePartition& result = results.partitions[i];
+    if (!IsAboutTiers(asked.partitions[i].timestamp, context.version()) || result.error_code != wire::ErrorCode::kNone) continue;
+    const v1::PartitionDetails& known = details[result.partition_index];
+    if (!known.leader_answered()) result.error_code = wire::ErrorCode::kNotLeaderOrFollower;
+    const int64_t last_uploaded = known.tier().uploaded_end_offset() > result.offset ? known.tier().uploaded_end_offset() - 1 : -1;
+    const bool wants_uploaded = asked.partitions[i].timestamp == kLatestTieredTimestamp;
+    result.offset = wants_uploaded ? last_uploaded : std::max(result.offset, known.tier().local_start_offset());
+  }
 }
 
 // In DeleteRecords: delete up to the high watermark.
@@ -94,7 +115,7 @@ Task<wire::ListOffsetsResponse> HandleListOffsets(Context& context, const wire::
   std::vector<OffsetLookup> by_max_timestamp;
   for (const wire::ListOffsetsRequestTopic& topic : request.topics) {
     for (const wire::ListOffsetsRequestPartition& partition : topic.partitions) {
-      const int64_t timestamp = ToLookupTimestamp(partition.timestamp, context.version());
+      const int64_t timestamp = IsAboutTiers(partition.timestamp, context.version()) ? kEarliestTimestamp : partition.timestamp;
       (IsMaxTimestamp(partition.timestamp, context.version()) ? by_max_timestamp : by_position)
           .push_back({.topic = topic.name, .partition = partition.partition_index, .timestamp = timestamp});
     }
@@ -114,9 +135,11 @@ Task<wire::ListOffsetsResponse> HandleListOffsets(Context& context, const wire::
       results.partitions.push_back({.partition_index = lookup.partition,
                                     .error_code = lookup.error,
                                     .timestamp = lookup.record_timestamp,
-                                    .offset = partition.timestamp == kLatestTieredTimestamp ? -1 : lookup.offset,
+                                    .offset = lookup.offset,
                                     .leader_epoch = partition.timestamp == kLatestTimestamp ? wire::ToLeaderEpoch(lookup.term) : -1});
     }
+    const auto about_tiers = [&context](const auto& partition) { return IsAboutTiers(partition.timestamp, context.version()); };
+    if (std::ranges::any_of(topic.partitions, about_tiers)) co_await SetOffsetsOfTiers(context, topic, results);
   }
   co_return std::move(response);
 }

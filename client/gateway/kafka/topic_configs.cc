@@ -22,6 +22,9 @@ constexpr std::string_view kLongMaxText = "9223372036854775807";
 
 constexpr std::string_view kCleanupPolicy = "cleanup.policy";
 constexpr std::string_view kMinInsyncReplicas = "min.insync.replicas";
+// Together they are the setting tiering.
+constexpr std::string_view kRemoteStorageEnable = "remote.storage.enable";
+constexpr std::string_view kRemoteCopyDisable = "remote.log.copy.disable";
 
 struct ConfigChoice {
   std::string_view value;
@@ -34,6 +37,7 @@ constexpr ConfigChoice kCleanupChoices[] = {
 constexpr ConfigChoice kCompressionChoices[] = {{"producer", "none"}, {"uncompressed", "none"}, {"gzip", "none"},
                                                 {"snappy", "none"},   {"lz4", "lz4"},           {"zstd", "zstd"}};
 constexpr ConfigChoice kTimestampChoices[] = {{"CreateTime", "create"}, {"LogAppendTime", "append"}};
+constexpr ConfigChoice kTieringChoices[] = {{"false", "off"}, {"true", "on"}};
 
 struct TopicConfig {
   std::string_view name;
@@ -85,8 +89,16 @@ constexpr TopicConfig kTopicConfigs[] = {
     {.name = "follower.replication.throttled.replicas", .type = ConfigType::kList, .default_value = ""},
     {.name = "index.interval.bytes", .type = ConfigType::kInt, .max = kIntMax, .default_value = "4096"},
     {.name = "leader.replication.throttled.replicas", .type = ConfigType::kList, .default_value = ""},
-    {.name = "local.retention.bytes", .min = -2, .default_value = "-2"},
-    {.name = "local.retention.ms", .min = -2, .default_value = "-2"},
+    {.name = "local.retention.bytes",
+     .min = -2,
+     .setting = "local_retention_bytes",
+     .broker_name = "log.local.retention.bytes",
+     .default_value = "-2"},
+    {.name = "local.retention.ms",
+     .min = -2,
+     .setting = "local_retention_ms",
+     .broker_name = "log.local.retention.ms",
+     .default_value = "-2"},
     {.name = "max.compaction.lag.ms",
      .min = 1,
      .setting = "compaction_lag_ms_max",
@@ -122,9 +134,13 @@ constexpr TopicConfig kTopicConfigs[] = {
     // The default is the majority of the topic's replicas.
     {.name = kMinInsyncReplicas, .type = ConfigType::kInt, .min = 1, .max = kIntMax},
     {.name = "preallocate", .type = ConfigType::kBoolean, .default_value = "false"},
-    {.name = "remote.log.copy.disable", .type = ConfigType::kBoolean, .default_value = "false"},
+    {.name = kRemoteCopyDisable, .type = ConfigType::kBoolean, .default_value = "false"},
     {.name = "remote.log.delete.on.disable", .type = ConfigType::kBoolean, .default_value = "false"},
-    {.name = "remote.storage.enable", .type = ConfigType::kBoolean, .default_value = "false"},
+    {.name = kRemoteStorageEnable,
+     .type = ConfigType::kBoolean,
+     .choices = kTieringChoices,
+     .setting = "tiering",
+     .default_value = "false"},
     {.name = "retention.bytes",
      .min = kLongMin,
      .setting = "retention_bytes",
@@ -267,6 +283,7 @@ std::optional<std::string> ToSettingValue(const TopicConfig& config, const std::
   for (const ConfigChoice& choice : config.choices) {
     if (choice.value == value) return std::string(choice.setting_value);
   }
+  if (config.min == -2 && value == "-2") return std::nullopt;  // local.retention.*: the default
   const int64_t number = ParseConfigNumber<int64_t>(value).value_or(-1);
   if (number < 0 || (config.largest_is_unlimited && number == kLongMax)) return "-1";
   if (config.is_retention && policy == "compact") return std::nullopt;
@@ -277,6 +294,7 @@ std::string FromSettingValue(const TopicConfig& config, const std::string& setti
   for (const ConfigChoice& choice : config.choices) {
     if (choice.setting_value == setting_value) return std::string(choice.value);
   }
+  if (config.name == kRemoteStorageEnable) return "true";  // paused
   return config.largest_is_unlimited && setting_value == "-1" ? std::string(kLongMaxText) : setting_value;
 }
 
@@ -301,6 +319,9 @@ ConfigValues ConfigsSetBy(const SettingValues& settings) {
     const client::Result<std::string> value = ParseConfigValue(config, *stored);
     if (value.ok() && ToSettingValue(config, *value, policy) == setting_value) configs[config.name] = *value;
   }
+  const std::optional<std::string> tiering = FindSettingValue(settings, "tiering");
+  if (tiering == "paused") configs[kRemoteCopyDisable] = "true";
+  if (tiering == "on" && configs.contains(kRemoteCopyDisable)) configs[kRemoteCopyDisable] = "false";
   return configs;
 }
 
@@ -342,6 +363,7 @@ void AddSettingsOf(const TopicConfig& config, const ConfigValues& configs, Setti
 
 DescribedConfig DescribeConfigValue(const TopicConfig& config, std::string value, ConfigSource source) {
   std::string documentation = "Stored without effect.";
+  if (config.name == kRemoteCopyDisable) documentation = "Flotilla's topic setting tiering=paused.";
   if (!config.setting.empty()) documentation = "Flotilla's topic setting " + std::string(config.setting) + ".";
   return {.name = std::string(config.name),
           .value = std::move(value),
@@ -380,6 +402,9 @@ client::Result<SettingsChange> TranslateConfigEdits(const SettingValues& current
   SettingsChange change;
   for (const TopicConfig& config : kTopicConfigs) {
     if (edited.contains(config.name) || (config.is_retention && policy != old_policy)) AddSettingsOf(config, configs, change);
+  }
+  if (configs[kRemoteStorageEnable] == "true" && (edited.contains(kRemoteStorageEnable) || edited.contains(kRemoteCopyDisable))) {
+    change.set["tiering"] = configs[kRemoteCopyDisable] == "true" ? "paused" : "on";
   }
   // Kafka's producers choose the partition themselves.
   if (old_policy == "delete" && policy != "delete") change.set.emplace("key_placement", "free");
@@ -440,7 +465,7 @@ std::vector<DescribedConfig> DescribeTopicDefaults(const LayeredSettings& settin
   std::vector<DescribedConfig> described;
   for (const TopicConfig& config : kTopicConfigs) {
     std::optional<DescribedConfig> inherited = DescribeInherited(config, settings);
-    if (!inherited.has_value()) continue;
+    if (!inherited.has_value() || config.broker_name.empty()) continue;
     inherited->name = config.broker_name;
     inherited->documentation = "Flotilla's cluster setting topic." + std::string(config.setting) + ".";
     described.push_back(*std::move(inherited));

@@ -748,8 +748,10 @@ type TopicStats struct {
 	PartitionsUnknown int32 `protobuf:"varint,7,opt,name=partitions_unknown,json=partitionsUnknown,proto3" json:"partitions_unknown,omitempty"`
 	// Partitions with a replica that is not in sync.
 	PartitionsUnderReplicated int32 `protobuf:"varint,8,opt,name=partitions_under_replicated,json=partitionsUnderReplicated,proto3" json:"partitions_under_replicated,omitempty"`
-	unknownFields             protoimpl.UnknownFields
-	sizeCache                 protoimpl.SizeCache
+	// The size of the records in tiered storage, in bytes, approximately.
+	TieredBytes   int64 `protobuf:"varint,9,opt,name=tiered_bytes,json=tieredBytes,proto3" json:"tiered_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TopicStats) Reset() {
@@ -834,6 +836,13 @@ func (x *TopicStats) GetPartitionsUnknown() int32 {
 func (x *TopicStats) GetPartitionsUnderReplicated() int32 {
 	if x != nil {
 		return x.PartitionsUnderReplicated
+	}
+	return 0
+}
+
+func (x *TopicStats) GetTieredBytes() int64 {
+	if x != nil {
+		return x.TieredBytes
 	}
 	return 0
 }
@@ -1671,8 +1680,10 @@ type PartitionDetails struct {
 	OpenTransactionCount int32 `protobuf:"varint,12,opt,name=open_transaction_count,json=openTransactionCount,proto3" json:"open_transaction_count,omitempty"`
 	// The one that holds readers back. Absent: none is open.
 	OldestOpenTransaction *OpenTransaction `protobuf:"bytes,13,opt,name=oldest_open_transaction,json=oldestOpenTransaction,proto3" json:"oldest_open_transaction,omitempty"`
-	unknownFields         protoimpl.UnknownFields
-	sizeCache             protoimpl.SizeCache
+	// Absent: the topic is not tiered. Otherwise `size_bytes` is the size of the local log.
+	Tier          *TieredLog `protobuf:"bytes,14,opt,name=tier,proto3" json:"tier,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PartitionDetails) Reset() {
@@ -1792,6 +1803,13 @@ func (x *PartitionDetails) GetOpenTransactionCount() int32 {
 func (x *PartitionDetails) GetOldestOpenTransaction() *OpenTransaction {
 	if x != nil {
 		return x.OldestOpenTransaction
+	}
+	return nil
+}
+
+func (x *PartitionDetails) GetTier() *TieredLog {
+	if x != nil {
+		return x.Tier
 	}
 	return nil
 }
@@ -3414,7 +3432,7 @@ const file_flotilla_v1_admin_proto_rawDesc = "" +
 	"\x12ListTopicsResponse\x12*\n" +
 	"\x06topics\x18\x01 \x03(\v2\x12.flotilla.v1.TopicR\x06topics\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12-\n" +
-	"\x05stats\x18\x03 \x03(\v2\x17.flotilla.v1.TopicStatsR\x05stats\"\xef\x02\n" +
+	"\x05stats\x18\x03 \x03(\v2\x17.flotilla.v1.TopicStatsR\x05stats\"\x92\x03\n" +
 	"\n" +
 	"TopicStats\x12\x1d\n" +
 	"\n" +
@@ -3425,7 +3443,8 @@ const file_flotilla_v1_admin_proto_rawDesc = "" +
 	"\rfetched_bytes\x18\x05 \x01(\x03R\ffetchedBytes\x12(\n" +
 	"\x10leader_epoch_sum\x18\x06 \x01(\x03R\x0eleaderEpochSum\x12-\n" +
 	"\x12partitions_unknown\x18\a \x01(\x05R\x11partitionsUnknown\x12>\n" +
-	"\x1bpartitions_under_replicated\x18\b \x01(\x05R\x19partitionsUnderReplicated\"\x97\x01\n" +
+	"\x1bpartitions_under_replicated\x18\b \x01(\x05R\x19partitionsUnderReplicated\x12!\n" +
+	"\ftiered_bytes\x18\t \x01(\x03R\vtieredBytes\"\x97\x01\n" +
 	"\x12DeleteTopicRequest\x12+\n" +
 	"\x05topic\x18\x01 \x01(\v2\x15.flotilla.v1.TopicRefR\x05topic\x12#\n" +
 	"\rvalidate_only\x18\x02 \x01(\bR\fvalidateOnly\x12\x1d\n" +
@@ -3486,7 +3505,7 @@ const file_flotilla_v1_admin_proto_rawDesc = "" +
 	"\n" +
 	"partitions\x18\x01 \x03(\v2\x1d.flotilla.v1.PartitionDetailsR\n" +
 	"partitions\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xb8\x05\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xe4\x05\n" +
 	"\x10PartitionDetails\x12+\n" +
 	"\x05topic\x18\x01 \x01(\v2\x15.flotilla.v1.TopicRefR\x05topic\x124\n" +
 	"\tpartition\x18\x02 \x01(\v2\x16.flotilla.v1.PartitionR\tpartition\x12'\n" +
@@ -3502,7 +3521,8 @@ const file_flotilla_v1_admin_proto_rawDesc = "" +
 	" \x01(\x03R\x0fnextExpiryBytes\x121\n" +
 	"\x12last_stable_offset\x18\v \x01(\x03H\x00R\x10lastStableOffset\x88\x01\x01\x124\n" +
 	"\x16open_transaction_count\x18\f \x01(\x05R\x14openTransactionCount\x12T\n" +
-	"\x17oldest_open_transaction\x18\r \x01(\v2\x1c.flotilla.v1.OpenTransactionR\x15oldestOpenTransactionB\x15\n" +
+	"\x17oldest_open_transaction\x18\r \x01(\v2\x1c.flotilla.v1.OpenTransactionR\x15oldestOpenTransaction\x12*\n" +
+	"\x04tier\x18\x0e \x01(\v2\x16.flotilla.v1.TieredLogR\x04tierB\x15\n" +
 	"\x13_last_stable_offset\"\xcd\x01\n" +
 	"\x0eUnsafeRecovery\x12\x17\n" +
 	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x12 \n" +
@@ -3766,7 +3786,8 @@ var file_flotilla_v1_admin_proto_goTypes = []any{
 	(TopicMode)(0),                         // 51: flotilla.v1.TopicMode
 	(*Partition)(nil),                      // 52: flotilla.v1.Partition
 	(*OpenTransaction)(nil),                // 53: flotilla.v1.OpenTransaction
-	(*PartitionRef)(nil),                   // 54: flotilla.v1.PartitionRef
+	(*TieredLog)(nil),                      // 54: flotilla.v1.TieredLog
+	(*PartitionRef)(nil),                   // 55: flotilla.v1.PartitionRef
 }
 var file_flotilla_v1_admin_proto_depIdxs = []int32{
 	48, // 0: flotilla.v1.CreateTopicRequest.topic:type_name -> flotilla.v1.TopicRef
@@ -3796,67 +3817,68 @@ var file_flotilla_v1_admin_proto_depIdxs = []int32{
 	52, // 24: flotilla.v1.PartitionDetails.partition:type_name -> flotilla.v1.Partition
 	25, // 25: flotilla.v1.PartitionDetails.unsafe_recovery:type_name -> flotilla.v1.UnsafeRecovery
 	53, // 26: flotilla.v1.PartitionDetails.oldest_open_transaction:type_name -> flotilla.v1.OpenTransaction
-	54, // 27: flotilla.v1.TrimPartitionRequest.partition:type_name -> flotilla.v1.PartitionRef
-	54, // 28: flotilla.v1.MovePartitionRequest.partition:type_name -> flotilla.v1.PartitionRef
-	39, // 29: flotilla.v1.MovePartitionResponse.move:type_name -> flotilla.v1.Move
-	54, // 30: flotilla.v1.RebuildReplicaRequest.partition:type_name -> flotilla.v1.PartitionRef
-	39, // 31: flotilla.v1.RebuildReplicaResponse.move:type_name -> flotilla.v1.Move
-	54, // 32: flotilla.v1.UnsafeRecoverPartitionRequest.partition:type_name -> flotilla.v1.PartitionRef
-	25, // 33: flotilla.v1.UnsafeRecoverPartitionResponse.recovery:type_name -> flotilla.v1.UnsafeRecovery
-	34, // 34: flotilla.v1.UnsafeRecoverPartitionResponse.replicas:type_name -> flotilla.v1.LeftReplica
-	54, // 35: flotilla.v1.CancelMoveRequest.partition:type_name -> flotilla.v1.PartitionRef
-	39, // 36: flotilla.v1.CancelMoveResponse.move:type_name -> flotilla.v1.Move
-	39, // 37: flotilla.v1.ListMovesResponse.moves:type_name -> flotilla.v1.Move
-	54, // 38: flotilla.v1.Move.partition:type_name -> flotilla.v1.PartitionRef
-	1,  // 39: flotilla.v1.Move.reason:type_name -> flotilla.v1.MoveReason
-	2,  // 40: flotilla.v1.Move.stage:type_name -> flotilla.v1.MoveStage
-	48, // 41: flotilla.v1.ConfigResource.topic:type_name -> flotilla.v1.TopicRef
-	3,  // 42: flotilla.v1.ConfigEntry.source:type_name -> flotilla.v1.ConfigSource
-	4,  // 43: flotilla.v1.ConfigEntry.type:type_name -> flotilla.v1.ConfigType
-	40, // 44: flotilla.v1.GetConfigRequest.resource:type_name -> flotilla.v1.ConfigResource
-	41, // 45: flotilla.v1.GetConfigResponse.entries:type_name -> flotilla.v1.ConfigEntry
-	40, // 46: flotilla.v1.UpdateConfigRequest.resource:type_name -> flotilla.v1.ConfigResource
-	47, // 47: flotilla.v1.UpdateConfigRequest.set_values:type_name -> flotilla.v1.UpdateConfigRequest.SetValuesEntry
-	41, // 48: flotilla.v1.UpdateConfigResponse.entries:type_name -> flotilla.v1.ConfigEntry
-	5,  // 49: flotilla.v1.AdminService.CreateTopic:input_type -> flotilla.v1.CreateTopicRequest
-	7,  // 50: flotilla.v1.AdminService.GetTopic:input_type -> flotilla.v1.GetTopicRequest
-	9,  // 51: flotilla.v1.AdminService.ListTopics:input_type -> flotilla.v1.ListTopicsRequest
-	12, // 52: flotilla.v1.AdminService.DeleteTopic:input_type -> flotilla.v1.DeleteTopicRequest
-	14, // 53: flotilla.v1.AdminService.UndeleteTopic:input_type -> flotilla.v1.UndeleteTopicRequest
-	16, // 54: flotilla.v1.AdminService.SetReplicationFactor:input_type -> flotilla.v1.SetReplicationFactorRequest
-	18, // 55: flotilla.v1.AdminService.AddPartitions:input_type -> flotilla.v1.AddPartitionsRequest
-	20, // 56: flotilla.v1.AdminService.SetTopicMode:input_type -> flotilla.v1.SetTopicModeRequest
-	22, // 57: flotilla.v1.AdminService.ListPartitions:input_type -> flotilla.v1.ListPartitionsRequest
-	26, // 58: flotilla.v1.AdminService.TrimPartition:input_type -> flotilla.v1.TrimPartitionRequest
-	28, // 59: flotilla.v1.AdminService.MovePartition:input_type -> flotilla.v1.MovePartitionRequest
-	30, // 60: flotilla.v1.AdminService.RebuildReplica:input_type -> flotilla.v1.RebuildReplicaRequest
-	32, // 61: flotilla.v1.AdminService.UnsafeRecoverPartition:input_type -> flotilla.v1.UnsafeRecoverPartitionRequest
-	35, // 62: flotilla.v1.AdminService.CancelMove:input_type -> flotilla.v1.CancelMoveRequest
-	37, // 63: flotilla.v1.AdminService.ListMoves:input_type -> flotilla.v1.ListMovesRequest
-	42, // 64: flotilla.v1.AdminService.GetConfig:input_type -> flotilla.v1.GetConfigRequest
-	44, // 65: flotilla.v1.AdminService.UpdateConfig:input_type -> flotilla.v1.UpdateConfigRequest
-	6,  // 66: flotilla.v1.AdminService.CreateTopic:output_type -> flotilla.v1.CreateTopicResponse
-	8,  // 67: flotilla.v1.AdminService.GetTopic:output_type -> flotilla.v1.GetTopicResponse
-	10, // 68: flotilla.v1.AdminService.ListTopics:output_type -> flotilla.v1.ListTopicsResponse
-	13, // 69: flotilla.v1.AdminService.DeleteTopic:output_type -> flotilla.v1.DeleteTopicResponse
-	15, // 70: flotilla.v1.AdminService.UndeleteTopic:output_type -> flotilla.v1.UndeleteTopicResponse
-	17, // 71: flotilla.v1.AdminService.SetReplicationFactor:output_type -> flotilla.v1.SetReplicationFactorResponse
-	19, // 72: flotilla.v1.AdminService.AddPartitions:output_type -> flotilla.v1.AddPartitionsResponse
-	21, // 73: flotilla.v1.AdminService.SetTopicMode:output_type -> flotilla.v1.SetTopicModeResponse
-	23, // 74: flotilla.v1.AdminService.ListPartitions:output_type -> flotilla.v1.ListPartitionsResponse
-	27, // 75: flotilla.v1.AdminService.TrimPartition:output_type -> flotilla.v1.TrimPartitionResponse
-	29, // 76: flotilla.v1.AdminService.MovePartition:output_type -> flotilla.v1.MovePartitionResponse
-	31, // 77: flotilla.v1.AdminService.RebuildReplica:output_type -> flotilla.v1.RebuildReplicaResponse
-	33, // 78: flotilla.v1.AdminService.UnsafeRecoverPartition:output_type -> flotilla.v1.UnsafeRecoverPartitionResponse
-	36, // 79: flotilla.v1.AdminService.CancelMove:output_type -> flotilla.v1.CancelMoveResponse
-	38, // 80: flotilla.v1.AdminService.ListMoves:output_type -> flotilla.v1.ListMovesResponse
-	43, // 81: flotilla.v1.AdminService.GetConfig:output_type -> flotilla.v1.GetConfigResponse
-	45, // 82: flotilla.v1.AdminService.UpdateConfig:output_type -> flotilla.v1.UpdateConfigResponse
-	66, // [66:83] is the sub-list for method output_type
-	49, // [49:66] is the sub-list for method input_type
-	49, // [49:49] is the sub-list for extension type_name
-	49, // [49:49] is the sub-list for extension extendee
-	0,  // [0:49] is the sub-list for field type_name
+	54, // 27: flotilla.v1.PartitionDetails.tier:type_name -> flotilla.v1.TieredLog
+	55, // 28: flotilla.v1.TrimPartitionRequest.partition:type_name -> flotilla.v1.PartitionRef
+	55, // 29: flotilla.v1.MovePartitionRequest.partition:type_name -> flotilla.v1.PartitionRef
+	39, // 30: flotilla.v1.MovePartitionResponse.move:type_name -> flotilla.v1.Move
+	55, // 31: flotilla.v1.RebuildReplicaRequest.partition:type_name -> flotilla.v1.PartitionRef
+	39, // 32: flotilla.v1.RebuildReplicaResponse.move:type_name -> flotilla.v1.Move
+	55, // 33: flotilla.v1.UnsafeRecoverPartitionRequest.partition:type_name -> flotilla.v1.PartitionRef
+	25, // 34: flotilla.v1.UnsafeRecoverPartitionResponse.recovery:type_name -> flotilla.v1.UnsafeRecovery
+	34, // 35: flotilla.v1.UnsafeRecoverPartitionResponse.replicas:type_name -> flotilla.v1.LeftReplica
+	55, // 36: flotilla.v1.CancelMoveRequest.partition:type_name -> flotilla.v1.PartitionRef
+	39, // 37: flotilla.v1.CancelMoveResponse.move:type_name -> flotilla.v1.Move
+	39, // 38: flotilla.v1.ListMovesResponse.moves:type_name -> flotilla.v1.Move
+	55, // 39: flotilla.v1.Move.partition:type_name -> flotilla.v1.PartitionRef
+	1,  // 40: flotilla.v1.Move.reason:type_name -> flotilla.v1.MoveReason
+	2,  // 41: flotilla.v1.Move.stage:type_name -> flotilla.v1.MoveStage
+	48, // 42: flotilla.v1.ConfigResource.topic:type_name -> flotilla.v1.TopicRef
+	3,  // 43: flotilla.v1.ConfigEntry.source:type_name -> flotilla.v1.ConfigSource
+	4,  // 44: flotilla.v1.ConfigEntry.type:type_name -> flotilla.v1.ConfigType
+	40, // 45: flotilla.v1.GetConfigRequest.resource:type_name -> flotilla.v1.ConfigResource
+	41, // 46: flotilla.v1.GetConfigResponse.entries:type_name -> flotilla.v1.ConfigEntry
+	40, // 47: flotilla.v1.UpdateConfigRequest.resource:type_name -> flotilla.v1.ConfigResource
+	47, // 48: flotilla.v1.UpdateConfigRequest.set_values:type_name -> flotilla.v1.UpdateConfigRequest.SetValuesEntry
+	41, // 49: flotilla.v1.UpdateConfigResponse.entries:type_name -> flotilla.v1.ConfigEntry
+	5,  // 50: flotilla.v1.AdminService.CreateTopic:input_type -> flotilla.v1.CreateTopicRequest
+	7,  // 51: flotilla.v1.AdminService.GetTopic:input_type -> flotilla.v1.GetTopicRequest
+	9,  // 52: flotilla.v1.AdminService.ListTopics:input_type -> flotilla.v1.ListTopicsRequest
+	12, // 53: flotilla.v1.AdminService.DeleteTopic:input_type -> flotilla.v1.DeleteTopicRequest
+	14, // 54: flotilla.v1.AdminService.UndeleteTopic:input_type -> flotilla.v1.UndeleteTopicRequest
+	16, // 55: flotilla.v1.AdminService.SetReplicationFactor:input_type -> flotilla.v1.SetReplicationFactorRequest
+	18, // 56: flotilla.v1.AdminService.AddPartitions:input_type -> flotilla.v1.AddPartitionsRequest
+	20, // 57: flotilla.v1.AdminService.SetTopicMode:input_type -> flotilla.v1.SetTopicModeRequest
+	22, // 58: flotilla.v1.AdminService.ListPartitions:input_type -> flotilla.v1.ListPartitionsRequest
+	26, // 59: flotilla.v1.AdminService.TrimPartition:input_type -> flotilla.v1.TrimPartitionRequest
+	28, // 60: flotilla.v1.AdminService.MovePartition:input_type -> flotilla.v1.MovePartitionRequest
+	30, // 61: flotilla.v1.AdminService.RebuildReplica:input_type -> flotilla.v1.RebuildReplicaRequest
+	32, // 62: flotilla.v1.AdminService.UnsafeRecoverPartition:input_type -> flotilla.v1.UnsafeRecoverPartitionRequest
+	35, // 63: flotilla.v1.AdminService.CancelMove:input_type -> flotilla.v1.CancelMoveRequest
+	37, // 64: flotilla.v1.AdminService.ListMoves:input_type -> flotilla.v1.ListMovesRequest
+	42, // 65: flotilla.v1.AdminService.GetConfig:input_type -> flotilla.v1.GetConfigRequest
+	44, // 66: flotilla.v1.AdminService.UpdateConfig:input_type -> flotilla.v1.UpdateConfigRequest
+	6,  // 67: flotilla.v1.AdminService.CreateTopic:output_type -> flotilla.v1.CreateTopicResponse
+	8,  // 68: flotilla.v1.AdminService.GetTopic:output_type -> flotilla.v1.GetTopicResponse
+	10, // 69: flotilla.v1.AdminService.ListTopics:output_type -> flotilla.v1.ListTopicsResponse
+	13, // 70: flotilla.v1.AdminService.DeleteTopic:output_type -> flotilla.v1.DeleteTopicResponse
+	15, // 71: flotilla.v1.AdminService.UndeleteTopic:output_type -> flotilla.v1.UndeleteTopicResponse
+	17, // 72: flotilla.v1.AdminService.SetReplicationFactor:output_type -> flotilla.v1.SetReplicationFactorResponse
+	19, // 73: flotilla.v1.AdminService.AddPartitions:output_type -> flotilla.v1.AddPartitionsResponse
+	21, // 74: flotilla.v1.AdminService.SetTopicMode:output_type -> flotilla.v1.SetTopicModeResponse
+	23, // 75: flotilla.v1.AdminService.ListPartitions:output_type -> flotilla.v1.ListPartitionsResponse
+	27, // 76: flotilla.v1.AdminService.TrimPartition:output_type -> flotilla.v1.TrimPartitionResponse
+	29, // 77: flotilla.v1.AdminService.MovePartition:output_type -> flotilla.v1.MovePartitionResponse
+	31, // 78: flotilla.v1.AdminService.RebuildReplica:output_type -> flotilla.v1.RebuildReplicaResponse
+	33, // 79: flotilla.v1.AdminService.UnsafeRecoverPartition:output_type -> flotilla.v1.UnsafeRecoverPartitionResponse
+	36, // 80: flotilla.v1.AdminService.CancelMove:output_type -> flotilla.v1.CancelMoveResponse
+	38, // 81: flotilla.v1.AdminService.ListMoves:output_type -> flotilla.v1.ListMovesResponse
+	43, // 82: flotilla.v1.AdminService.GetConfig:output_type -> flotilla.v1.GetConfigResponse
+	45, // 83: flotilla.v1.AdminService.UpdateConfig:output_type -> flotilla.v1.UpdateConfigResponse
+	67, // [67:84] is the sub-list for method output_type
+	50, // [50:67] is the sub-list for method input_type
+	50, // [50:50] is the sub-list for extension type_name
+	50, // [50:50] is the sub-list for extension extendee
+	0,  // [0:50] is the sub-list for field type_name
 }
 
 func init() { file_flotilla_v1_admin_proto_init() }

@@ -618,6 +618,88 @@ func (x *OpenTransaction) GetUser() string {
 	return ""
 }
 
+// The part of a partition that is in tiered storage.
+type TieredLog struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Earlier records are read from the object store.
+	LocalStartOffset int64 `protobuf:"varint,1,opt,name=local_start_offset,json=localStartOffset,proto3" json:"local_start_offset,omitempty"`
+	// Earlier records are in the object store.
+	UploadedEndOffset int64 `protobuf:"varint,2,opt,name=uploaded_end_offset,json=uploadedEndOffset,proto3" json:"uploaded_end_offset,omitempty"`
+	// The size of the records in the object store, in bytes, approximately.
+	StoredBytes int64 `protobuf:"varint,3,opt,name=stored_bytes,json=storedBytes,proto3" json:"stored_bytes,omitempty"`
+	// How long records have been waiting for their upload, in milliseconds.
+	WaitingMs int64 `protobuf:"varint,4,opt,name=waiting_ms,json=waitingMs,proto3" json:"waiting_ms,omitempty"`
+	// Why the last upload, eviction or deletion failed. Empty: it did not.
+	Problem       string `protobuf:"bytes,5,opt,name=problem,proto3" json:"problem,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TieredLog) Reset() {
+	*x = TieredLog{}
+	mi := &file_flotilla_v1_common_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TieredLog) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TieredLog) ProtoMessage() {}
+
+func (x *TieredLog) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_common_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TieredLog.ProtoReflect.Descriptor instead.
+func (*TieredLog) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_common_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *TieredLog) GetLocalStartOffset() int64 {
+	if x != nil {
+		return x.LocalStartOffset
+	}
+	return 0
+}
+
+func (x *TieredLog) GetUploadedEndOffset() int64 {
+	if x != nil {
+		return x.UploadedEndOffset
+	}
+	return 0
+}
+
+func (x *TieredLog) GetStoredBytes() int64 {
+	if x != nil {
+		return x.StoredBytes
+	}
+	return 0
+}
+
+func (x *TieredLog) GetWaitingMs() int64 {
+	if x != nil {
+		return x.WaitingMs
+	}
+	return 0
+}
+
+func (x *TieredLog) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
 var File_flotilla_v1_common_proto protoreflect.FileDescriptor
 
 const file_flotilla_v1_common_proto_rawDesc = "" +
@@ -654,7 +736,14 @@ const file_flotilla_v1_common_proto_rawDesc = "" +
 	"producerId\x12)\n" +
 	"\x10transactional_id\x18\x05 \x01(\tR\x0ftransactionalId\x12\x14\n" +
 	"\x05group\x18\x06 \x01(\tR\x05group\x12\x12\n" +
-	"\x04user\x18\a \x01(\tR\x04user*[\n" +
+	"\x04user\x18\a \x01(\tR\x04user\"\xc5\x01\n" +
+	"\tTieredLog\x12,\n" +
+	"\x12local_start_offset\x18\x01 \x01(\x03R\x10localStartOffset\x12.\n" +
+	"\x13uploaded_end_offset\x18\x02 \x01(\x03R\x11uploadedEndOffset\x12!\n" +
+	"\fstored_bytes\x18\x03 \x01(\x03R\vstoredBytes\x12\x1d\n" +
+	"\n" +
+	"waiting_ms\x18\x04 \x01(\x03R\twaitingMs\x12\x18\n" +
+	"\aproblem\x18\x05 \x01(\tR\aproblem*[\n" +
 	"\n" +
 	"StartPoint\x12\x1b\n" +
 	"\x17START_POINT_UNSPECIFIED\x10\x00\x12\x18\n" +
@@ -679,7 +768,7 @@ func file_flotilla_v1_common_proto_rawDescGZIP() []byte {
 }
 
 var file_flotilla_v1_common_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_flotilla_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_flotilla_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_flotilla_v1_common_proto_goTypes = []any{
 	(StartPoint)(0),         // 0: flotilla.v1.StartPoint
 	(IsolationLevel)(0),     // 1: flotilla.v1.IsolationLevel
@@ -689,6 +778,7 @@ var file_flotilla_v1_common_proto_goTypes = []any{
 	(*Heartbeat)(nil),       // 5: flotilla.v1.Heartbeat
 	(*StartPosition)(nil),   // 6: flotilla.v1.StartPosition
 	(*OpenTransaction)(nil), // 7: flotilla.v1.OpenTransaction
+	(*TieredLog)(nil),       // 8: flotilla.v1.TieredLog
 }
 var file_flotilla_v1_common_proto_depIdxs = []int32{
 	2, // 0: flotilla.v1.PartitionRef.topic:type_name -> flotilla.v1.TopicRef
@@ -718,7 +808,7 @@ func file_flotilla_v1_common_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_flotilla_v1_common_proto_rawDesc), len(file_flotilla_v1_common_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   6,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

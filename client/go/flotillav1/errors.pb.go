@@ -409,6 +409,11 @@ const (
 	ErrorReason_ERROR_REASON_QUEUE_EXISTS ErrorReason = 211
 	// FAILED_PRECONDITION. The queue has jobs in flight or waiting workers: stop them, or set `force`. Metadata: queue.
 	ErrorReason_ERROR_REASON_QUEUE_ACTIVE ErrorReason = 212
+	// UNAVAILABLE. The object store does not respond, or refuses the node's requests. The records are not lost.
+	ErrorReason_ERROR_REASON_STORE_UNAVAILABLE ErrorReason = 220
+	// DATA_LOSS. An object in the store is missing or damaged. Put it back, or read on from `end_offset`. Metadata:
+	// object, first_offset, end_offset.
+	ErrorReason_ERROR_REASON_OBJECT_DAMAGED ErrorReason = 221
 )
 
 // Enum value maps for ErrorReason.
@@ -514,6 +519,8 @@ var (
 		210: "ERROR_REASON_QUEUE_NOT_FOUND",
 		211: "ERROR_REASON_QUEUE_EXISTS",
 		212: "ERROR_REASON_QUEUE_ACTIVE",
+		220: "ERROR_REASON_STORE_UNAVAILABLE",
+		221: "ERROR_REASON_OBJECT_DAMAGED",
 	}
 	ErrorReason_value = map[string]int32{
 		"ERROR_REASON_UNSPECIFIED":                 0,
@@ -616,6 +623,8 @@ var (
 		"ERROR_REASON_QUEUE_NOT_FOUND":             210,
 		"ERROR_REASON_QUEUE_EXISTS":                211,
 		"ERROR_REASON_QUEUE_ACTIVE":                212,
+		"ERROR_REASON_STORE_UNAVAILABLE":           220,
+		"ERROR_REASON_OBJECT_DAMAGED":              221,
 	}
 )
 
@@ -916,7 +925,7 @@ const file_flotilla_v1_errors_proto_rawDesc = "" +
 	"\x15IDEMPOTENCY_READ_ONLY\x10\x01\x12\x16\n" +
 	"\x12IDEMPOTENCY_ALWAYS\x10\x02\x12\x16\n" +
 	"\x12IDEMPOTENCY_IF_SET\x10\x03\x12\x15\n" +
-	"\x11IDEMPOTENCY_NEVER\x10\x04*\xf7\"\n" +
+	"\x11IDEMPOTENCY_NEVER\x10\x04*\xd2#\n" +
 	"\vErrorReason\x12&\n" +
 	"\x18ERROR_REASON_UNSPECIFIED\x10\x00\x1a\b\x8a\xb5\x18\x04\b\x02\x10\x02\x12+\n" +
 	"\x1dERROR_REASON_INVALID_ARGUMENT\x10\x01\x1a\b\x8a\xb5\x18\x04\b\x03\x10\x03\x12)\n" +
@@ -1023,7 +1032,9 @@ const file_flotilla_v1_errors_proto_rawDesc = "" +
 	"\x19ERROR_REASON_MODE_CHANGED\x10\xca\x01\x1a\b\x8a\xb5\x18\x04\b\t\x10\x03\x12+\n" +
 	"\x1cERROR_REASON_QUEUE_NOT_FOUND\x10\xd2\x01\x1a\b\x8a\xb5\x18\x04\b\x05\x10\x03\x12(\n" +
 	"\x19ERROR_REASON_QUEUE_EXISTS\x10\xd3\x01\x1a\b\x8a\xb5\x18\x04\b\x06\x10\x03\x12(\n" +
-	"\x19ERROR_REASON_QUEUE_ACTIVE\x10\xd4\x01\x1a\b\x8a\xb5\x18\x04\b\t\x10\x03\"\x04\bE\x10O\"\x04\b^\x10b\"\x04\bm\x10w\"\x06\b\xa4\x01\x10\xc7\x01:`\n" +
+	"\x19ERROR_REASON_QUEUE_ACTIVE\x10\xd4\x01\x1a\b\x8a\xb5\x18\x04\b\t\x10\x03\x12-\n" +
+	"\x1eERROR_REASON_STORE_UNAVAILABLE\x10\xdc\x01\x1a\b\x8a\xb5\x18\x04\b\x0e\x10\x01\x12*\n" +
+	"\x1bERROR_REASON_OBJECT_DAMAGED\x10\xdd\x01\x1a\b\x8a\xb5\x18\x04\b\x0f\x10\x03\"\x04\bE\x10O\"\x04\b^\x10b\"\x04\bm\x10w\"\x06\b\xa4\x01\x10\xc7\x01:`\n" +
 	"\ferror_traits\x12!.google.protobuf.EnumValueOptions\x18ц\x03 \x01(\v2\x18.flotilla.v1.ErrorTraitsR\verrorTraits:`\n" +
 	"\rmethod_traits\x12\x1e.google.protobuf.MethodOptions\x18҆\x03 \x01(\v2\x19.flotilla.v1.MethodTraitsR\fmethodTraitsB4\n" +
 	"\vflotilla.v1B\vErrorsProtoP\x01Z\x16flotilla/v1;flotillav1b\x06proto3"

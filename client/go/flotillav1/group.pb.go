@@ -44,6 +44,8 @@ const (
 	// In a compacted topic: tombstones after `offset` were removed before the group read them. The group continues. A
 	// consumer that materializes the topic must clear its state and reset the group to the earliest offset.
 	PollNoticeKind_POLL_NOTICE_KIND_READ_TOO_LONG PollNoticeKind = 6
+	// The partition's next records are in tiered storage, which is unavailable or has a damaged object. The group waits.
+	PollNoticeKind_POLL_NOTICE_KIND_STORE_FAILED PollNoticeKind = 7
 )
 
 // Enum value maps for PollNoticeKind.
@@ -56,6 +58,7 @@ var (
 		4: "POLL_NOTICE_KIND_NOTHING_ASSIGNED",
 		5: "POLL_NOTICE_KIND_TOPIC_MISSING",
 		6: "POLL_NOTICE_KIND_READ_TOO_LONG",
+		7: "POLL_NOTICE_KIND_STORE_FAILED",
 	}
 	PollNoticeKind_value = map[string]int32{
 		"POLL_NOTICE_KIND_UNSPECIFIED":      0,
@@ -65,6 +68,7 @@ var (
 		"POLL_NOTICE_KIND_NOTHING_ASSIGNED": 4,
 		"POLL_NOTICE_KIND_TOPIC_MISSING":    5,
 		"POLL_NOTICE_KIND_READ_TOO_LONG":    6,
+		"POLL_NOTICE_KIND_STORE_FAILED":     7,
 	}
 )
 
@@ -4961,7 +4965,7 @@ const file_flotilla_v1_group_proto_rawDesc = "" +
 	"assignment\x18\x02 \x01(\fR\n" +
 	"assignment\x12#\n" +
 	"\rprotocol_type\x18\x03 \x01(\tR\fprotocolType\x12\x1a\n" +
-	"\bprotocol\x18\x04 \x01(\tR\bprotocol*\x82\x02\n" +
+	"\bprotocol\x18\x04 \x01(\tR\bprotocol*\xa5\x02\n" +
 	"\x0ePollNoticeKind\x12 \n" +
 	"\x1cPOLL_NOTICE_KIND_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18POLL_NOTICE_KIND_TRIMMED\x10\x01\x12#\n" +
@@ -4969,7 +4973,8 @@ const file_flotilla_v1_group_proto_rawDesc = "" +
 	"\x18POLL_NOTICE_KIND_LOG_CUT\x10\x03\x12%\n" +
 	"!POLL_NOTICE_KIND_NOTHING_ASSIGNED\x10\x04\x12\"\n" +
 	"\x1ePOLL_NOTICE_KIND_TOPIC_MISSING\x10\x05\x12\"\n" +
-	"\x1ePOLL_NOTICE_KIND_READ_TOO_LONG\x10\x06*X\n" +
+	"\x1ePOLL_NOTICE_KIND_READ_TOO_LONG\x10\x06\x12!\n" +
+	"\x1dPOLL_NOTICE_KIND_STORE_FAILED\x10\a*X\n" +
 	"\tGroupType\x12\x1a\n" +
 	"\x16GROUP_TYPE_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13GROUP_TYPE_CONSUMER\x10\x01\x12\x16\n" +

@@ -23,6 +23,16 @@ bool InSync(const raft::ReplicaStatus& replica, raft::Tick now) {
   return SilenceOf(replica, now) < kReachableTicks && replica.state == raft::ProgressState::kReplicate && replica.lag <= kInSyncLagEntries;
 }
 
+v1::TieredLog DescribeTier(const partition::Partition& partition) {
+  v1::TieredLog tier;
+  tier.set_local_start_offset(static_cast<int64_t>(partition.local_start().value()));
+  tier.set_uploaded_end_offset(static_cast<int64_t>(partition.manifest().uploaded_end().offset.value()));
+  tier.set_stored_bytes(static_cast<int64_t>(partition.manifest().BytesFrom(partition.log_start())));
+  tier.set_waiting_ms(partition.tiering().waiting_for() / std::chrono::milliseconds(1));
+  tier.set_problem(std::string(partition.tiering().problem().message()));
+  return tier;
+}
+
 }  // namespace
 
 Status CheckGroupCount(int groups) {
@@ -80,7 +90,8 @@ std::optional<internal::v1::GroupDescription> DescribeGroup(const MemberContext&
     // The store's estimate comes late, and knows little of what is still in memory. What was neither trimmed nor cleaned away is there.
     const uint64_t there =
         offsets.compaction_point == Offset{} ? partition->applied_bytes() : offsets.compacted_bytes + offsets.uncompacted_bytes;
-    if (offsets.log_start_offset == Offset{}) described.set_log_bytes(std::max(described.log_bytes(), there));
+    if (partition->local_start() == Offset{}) described.set_log_bytes(std::max(described.log_bytes(), there));
+    if (partition->config().tiering != nullptr) *described.mutable_tier() = DescribeTier(*partition);
   }
   return described;
 }

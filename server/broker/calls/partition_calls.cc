@@ -159,6 +159,7 @@ v1::PartitionDetails PartitionCalls::DetailsOf(const metadata::Topic& topic, con
   details.set_oldest_append_time_ms(group.oldest_append_time_ms());
   details.set_next_expiry_time_ms(group.next_expiry_time_ms());
   details.set_next_expiry_bytes(static_cast<int64_t>(group.next_expiry_bytes()));
+  if (group.has_tier()) *details.mutable_tier() = group.tier();
   if (group.has_oldest_open_transaction()) {
     details.set_last_stable_offset(group.oldest_open_transaction().first_offset());
     details.set_open_transaction_count(static_cast<int32_t>(group.open_transaction_count()));

@@ -15,6 +15,7 @@
 #include "server/errors/refusal.h"
 #include "server/metadata/compacted_topics.h"
 #include "server/metadata/config_schema.h"
+#include "server/metadata/tiered_topics.h"
 #include "server/metadata/transactional_topics.h"
 #include "server/security/permission.h"
 
@@ -122,6 +123,7 @@ v1::TopicStats SumTopicStats(const v1::Topic& listed, const metadata::Image& ima
     const internal::v1::GroupDescription& leader = at->second;
     stats.set_partitions_unknown(stats.partitions_unknown() - 1);
     stats.set_size_bytes(stats.size_bytes() + static_cast<int64_t>(leader.log_bytes()));
+    stats.set_tiered_bytes(stats.tiered_bytes() + leader.tier().stored_bytes());
     stats.set_log_start_offset_sum(stats.log_start_offset_sum() + static_cast<int64_t>(leader.log_start_offset()));
     stats.set_high_watermark_sum(stats.high_watermark_sum() + static_cast<int64_t>(leader.high_watermark()));
     stats.set_appended_bytes(stats.appended_bytes() + static_cast<int64_t>(leader.appended_bytes()));
@@ -162,8 +164,9 @@ Reply<v1::CreateTopicResponse> TopicCalls::Create(PendingCall call, const v1::Cr
   if (request.has_copy()) {
     FLOTILLA_ASSIGN_OR_RETURN(create.copy, EncodeCopyInfo(request.copy()));
   }
-  if (request.validate_only()) return Preview<v1::CreateTopicResponse>(create, {});
-  return Grow<v1::CreateTopicResponse>(call, create);
+  if (!request.validate_only()) return Grow<v1::CreateTopicResponse>(call, create);
+  // Only the controller knows whether the nodes can use their object store.
+  return decisions_.Serve(call, create, [this, create](const metadata::Answer&) { return Preview<v1::CreateTopicResponse>(create, {}); });
 }
 
 Reply<v1::AddPartitionsResponse> TopicCalls::AddPartitions(PendingCall call, const v1::AddPartitionsRequest& request) {
@@ -295,6 +298,9 @@ Reply<v1::UpdateConfigResponse> TopicCalls::UpdateConfig(PendingCall call, const
   if (const Result<const metadata::Topic*> topic = FindTopic(request.resource().topic(), member_.image()); topic.ok()) {
     consequences = metadata::CleanupConsequences(change.set, change.reset, **topic, member_.image());
     for (std::string& sentence : metadata::TransactionsConsequences(change.set, **topic)) consequences.push_back(std::move(sentence));
+    const metadata::Topic after = metadata::WithSettings(**topic, change.set, change.reset);
+    for (std::string& sentence : metadata::TieringConsequences(**topic, after, member_.image()))
+      consequences.push_back(std::move(sentence));
   }
   return decisions_.Serve(
       call, change,

@@ -125,6 +125,7 @@ Reply<internal::v1::ReportResponse> MembershipCalls::Report(PendingCall /*call*/
     report.growth[GroupId{size.group()}] = {.bytes_per_day = size.bytes_per_day(), .expiring_bytes = size.expiring_bytes()};
   }
   report.unfit_to_lead = request.unfit_to_lead();
+  if (request.has_store_problem()) report.store_problem = request.store_problem();
   report.warnings.assign(request.warnings().begin(), request.warnings().end());
   for (const internal::v1::DamagedReplica& damaged : request.damaged()) {
     report.damaged.push_back(
@@ -244,6 +245,7 @@ internal::v1::ReportRequest MembershipCalls::MakeReport(bool full) {
   report.set_full(full);
   report.set_stopping(stopping_);
   report.set_unfit_to_lead(own_.unfit_to_lead());
+  if (const std::optional<std::string> problem = own_.store_problem()) report.set_store_problem(*problem);
   for (const std::string& warning : own_.warnings()) report.add_warnings(warning);
   for (const std::string& stopped : member_.replicas.Stopped()) report.add_warnings("REPLICA_STOPPED: " + stopped);
   for (const metadata::DamagedReplica& damaged : member_.replicas.Damaged()) {

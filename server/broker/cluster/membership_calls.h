@@ -3,6 +3,7 @@
 
 #include <functional>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -21,6 +22,7 @@ class MembershipCalls final : public CallService, public ReplicaListener {
     std::function<DiskSpace()> disk_space;
     std::function<std::vector<std::string>()> warnings;
     std::function<bool()> unfit_to_lead;
+    std::function<std::optional<std::string>()> store_problem;
     // The metadata leader does not know this node (any more): it has to register.
     std::function<void(const Status&)> on_unknown;
   };

@@ -7,6 +7,7 @@
 
 #include "flotilla/internal/v1/peer.pb.h"
 #include "server/broker/limits.h"
+#include "server/metadata/config_schema.h"
 
 namespace flotilla::broker {
 namespace {
@@ -21,6 +22,8 @@ constexpr raft::Tick kHasItWithinTicks = 20;
 constexpr raft::Tick kStillTicks = 100;
 // Whether a learner gains on its leader is looked at over this time: 30 s.
 constexpr raft::Tick kStretchTicks = 600;
+// A move waits so long for an eviction that makes no progress: 15 s, which is longer than a dead follower holds back the log.
+constexpr raft::Tick kEvictionTicks = 300;
 
 bool Has(const std::vector<ReplicaId>& ids, ReplicaId id) { return std::find(ids.begin(), ids.end(), id) != ids.end(); }
 
@@ -225,8 +228,20 @@ void ReplicaMover::Look(GroupId group, const metadata::Partition& partition, con
   }
 }
 
+bool ReplicaMover::WaitsForEviction(GroupId group, Row* row) {
+  partition::Partition* partition = member_.replicas.Find(group);
+  if (partition == nullptr || !partition->manifest().used()) return false;
+  if (metadata::EffectiveSetting(member_.image(), "move_copies_local").value == "true") return false;
+  const uint64_t evicted = partition->local_start().value() + partition->stored_start().value();
+  if (!row->evict_before || evicted != row->evicted) row->evicted_at = member_.time.now();
+  if (!row->evict_before) row->evict_before = partition->manifest().uploaded_end().offset;
+  row->evicted = evicted;
+  return partition->stored_start() < *row->evict_before && member_.time.now() < row->evicted_at + kEvictionTicks &&
+         partition->EvictBefore(*row->evict_before);
+}
+
 void ReplicaMover::Change(GroupId group, Row* row, const MoveStep& step) {
-  if (row->again_at > member_.time.now()) return;
+  if (row->again_at > member_.time.now() || (!step.change.add_learners.empty() && WaitsForEviction(group, row))) return;
   row->again_at = member_.time.now() + kAgainTicks;
   const Result<LogIndex> begun = member_.host.ProposeChange(group, step.change, 0, *this);
   if (begun.ok()) row->again_at = 0;

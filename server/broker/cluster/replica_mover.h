@@ -2,7 +2,7 @@
 //
 // At each tick, for each group that is led here for sure and whose partition is moving (image().moving), one step:
 //   1. a member on a node whose wanted replica is another life of it is removed (a rebuild), and so are learners nobody wants
-//   2. wanted replicas that are no members become learners
+//   2. wanted replicas that are no members become learners. A tiered partition first evicts what is uploaded, so that they copy less
 //   3. when all wanted learners have caught up: a leader that is to go hands over to a voter that stays, who goes on. A group whose
 //      only voter is to go (one replica) makes the new one a voter first
 //   4. one joint change promotes the learners and removes every voter that is not wanted
@@ -89,6 +89,10 @@ class ReplicaMover final : private raft::ProposalSink, private raft::ReadSink {
     bool confirmed = false;
     bool telling = false;  // the metadata leader is asked to write it down
     raft::Tick again_at = 0;
+    // Of a tiered partition: where its log should start before it gets learners, and when it last came nearer to that.
+    std::optional<Offset> evict_before;
+    uint64_t evicted = 0;
+    raft::Tick evicted_at = 0;
     std::string stalled;
   };
 
@@ -97,6 +101,7 @@ class ReplicaMover final : private raft::ProposalSink, private raft::ReadSink {
   GroupSight SightOf(const raft::CoreStatus& status, LogIndex end_before) const;
   void Sync();
   void HandOver(GroupId group, Row* row, const MoveStep& step);
+  bool WaitsForEviction(GroupId group, Row* row);
   void Change(GroupId group, Row* row, const MoveStep& step);
   void Settle(GroupId group, Row* row, const raft::Configuration& configuration);
   void Told(GroupId group, Term term, uint64_t epoch, const Status& status);

@@ -174,7 +174,8 @@ void Dispatcher::StartHere(uint64_t ticket, Row* row, partition::Partition& part
                              .max_bytes = fetch->max_bytes,
                              .deadline = around_.time.In(fetch->max_wait),
                              .read_since_ms = fetch->read_since_ms,
-                             .isolation = fetch->isolation},
+                             .isolation = fetch->isolation,
+                             .store_deadline = attempt.deadline},
                             ticket, *this);
   } else {
     const auto& locate = std::get<ForwardLocate>(attempt.operation);

@@ -87,7 +87,10 @@ void PartitionReads::OnAttempt(uint64_t ticket, AttemptAnswer answer) {
   row.attempt = 0;
   ReadAnswer read{.status = answer.status, .result = {}, .remote = answer.remote, .epoch = answer.epoch};
   if (auto* result = std::get_if<partition::FetchResult>(&answer.result)) read.result = std::move(*result);
-  if (!MayRetry(answer.status, Idempotence::kReadOnly)) return Finish(ticket, std::move(read));
+  // A stream outlasts an outage of the object store.
+  const bool waits_for_store =
+      answer.status.reason() == Reason::kStoreUnavailable && row.call.deadline == raft::kNever && !row.call.require_leader;
+  if (!waits_for_store && !MayRetry(answer.status, Idempotence::kReadOnly)) return Finish(ticket, std::move(read));
   const metadata::Image& image = *around_.metadata.image();
   const Result<GroupId> group = GroupOf(image, row.call.partition);
   if (!group.ok()) return Finish(ticket, {.status = group.status()});

@@ -8,12 +8,14 @@
 #include "server/broker/routing/call_board.h"
 #include "server/errors/error_codec.h"
 #include "server/errors/refusal.h"
+#include "server/metadata/tiered_topics.h"
 #include "server/metadata/transactional_topics.h"
 
 namespace flotilla::broker {
 namespace {
 
 constexpr size_t kAheadMax = limits::kStreamBufferBytes / limits::kStreamMessageBytes;
+constexpr size_t kTieredTurnBytes = 8 * limits::kMiB;
 // Partitions whose place was not found by then come later, so that one without a leader does not hold up the others.
 constexpr Duration kStartWithin = std::chrono::seconds(3);
 // Tokens of reads are cursors' numbers; with this, of lookups of their ends.
@@ -518,6 +520,14 @@ void Subscription::Pump() {
   if (!follows_ && over_ == cursors_.size()) End(failed_ == cursors_.size() ? first_error_ : Status());
 }
 
+// A download from the object store holds several messages. With many partitions, it would leave the cache before the next turn.
+bool Subscription::KeepsTurn(Cursor* cursor, size_t sent_bytes) const {
+  cursor->turn_bytes += sent_bytes;
+  const metadata::Topic* topic = cursor->behind ? around_.metadata.image()->FindTopic(cursor->key.topic) : nullptr;
+  if (topic == nullptr || !metadata::IsTiered(*topic) || cursor->turn_bytes >= kTieredTurnBytes) cursor->turn_bytes = 0;
+  return cursor->turn_bytes != 0;
+}
+
 bool Subscription::NextEvent(SubscribeEvent* event) {
   if (!events_.empty()) {
     *event = std::move(events_.front());
@@ -537,7 +547,7 @@ bool Subscription::NextEvent(SubscribeEvent* event) {
   cursor.stage = Stage::kIdle;
   --ahead_;
   NoteEnd(index);
-  if (cursor.stage == Stage::kIdle) idle_.push_back(index);
+  if (cursor.stage == Stage::kIdle) idle_.insert(KeepsTurn(&cursor, bytes) ? idle_.begin() : idle_.end(), index);
   StartReads();
   return true;
 }

@@ -83,6 +83,7 @@ class Subscription final : public EventStream, private ReadSink {
     bool behind = true;      // not read to the end: its next read brings a message at once
     bool held_back = false;  // at the last stable offset, below the high watermark: its next read waits
     size_t held = 0;         // for what is being read or ready
+    size_t turn_bytes = 0;   // sent since it last waited behind the other cursors
     bool told_caught_up = false;
     bool surely = false;  // the end that was read to is the end; else it is made sure of before it is told
     uint64_t proof = 0;   // a lookup of its end
@@ -119,6 +120,7 @@ class Subscription final : public EventStream, private ReadSink {
   void SendStarted();
   // Hands over the next event, if the client is ready for one.
   void Pump();
+  bool KeepsTurn(Cursor* cursor, size_t sent_bytes) const;
   bool NextEvent(SubscribeEvent* event);
   v1::CaughtUp CaughtUpOf(const Cursor& cursor) const;
   // Of the client, and of its user's quota.

@@ -256,10 +256,20 @@ void Polls::OnFetched(PendingCall call, Result<FetchAnswer> answer) {
     if (fetched.status.reason() == Reason::kOffsetOutOfRange) ResetOutOfRange(&poll, group, fetched);
     if (fetched.status.ok() && fetched.batches.empty()) SkipGap(poll, group, fetched);
   }
+  const bool has_news = !failed || !poll.response.notices().empty();
+  for (const FetchedPartition& fetched : answer->partitions) NoteStoreFailure(&poll, fetched);
   if (records) return Compose(call, *std::move(answer));
-  if (!failed || !poll.response.notices().empty()) return End(call);
+  if (has_news) return End(call);
   poll.stage = Stage::kWaiting;
   poll.until = member_.time.In(kAfterError);
+}
+
+void Polls::NoteStoreFailure(Poll* poll, const FetchedPartition& fetched) {
+  const Reason reason = fetched.status.reason();
+  const std::optional<Uuid> topic = Uuid::FromText(fetched.topic.topic_id());
+  if (!topic || (reason != Reason::kStoreUnavailable && reason != Reason::kObjectDamaged)) return;
+  Notice(poll, v1::POLL_NOTICE_KIND_STORE_FAILED, {.topic = *topic, .partition = static_cast<uint32_t>(fetched.partition)})
+      .set_message("the group waits for tiered storage: " + std::string(fetched.status.message()));
 }
 
 // The committed offset skips compacted and aborted records, so that they do not count as lag. It does so only if the fetch found no record.

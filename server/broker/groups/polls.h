@@ -69,6 +69,7 @@ class Polls final {
   void OnFetched(PendingCall call, Result<FetchAnswer> answer);
   // Handles a committed offset that is outside the log.
   void ResetOutOfRange(Poll* poll, groups::Group* group, const FetchedPartition& fetched);
+  void NoteStoreFailure(Poll* poll, const FetchedPartition& fetched);
   void SkipGap(const Poll& poll, groups::Group* group, const FetchedPartition& fetched);
   // Applies the request's `skip` to a record that follows an offset gap. True: it did, so `answer` is outdated.
   bool SkipRecordAfterGap(Poll* poll, groups::Group* group, const FetchAnswer& answer);

@@ -25,17 +25,22 @@ RecordLoader::RecordLoader(const MemberContext& member, raft::Executor& workers)
 
 uint64_t RecordLoader::Load(const Request& request, Done done) {
   const uint64_t ticket = next_ticket_++;
-  const Duration timeout = request.wait + kRecordLoadTimeout;
-  const uint64_t read =
-      member_.reads.Fetch({.partition = {.topic = request.log.topic, .partition = request.log.partition},
-                           .start = request.offset,
-                           .min_bytes = request.wait == Duration::zero() ? size_t{0} : size_t{1},
-                           .max_bytes = request.bytes_max,
-                           .max_wait = request.wait,
-                           .deadline = member_.time.In(timeout)},
-                          {.principal = "", .address = "", .deadline = member_.time.clock().Now() + timeout}, ticket, *this);
-  pending_.emplace(ticket, Pending{.request = request, .done = std::move(done), .read = read});
+  Fetch(ticket, pending_.emplace(ticket, Pending{.request = request, .done = std::move(done)}).first->second,
+        request.wait != Duration::zero());
   return ticket;
+}
+
+void RecordLoader::Fetch(uint64_t ticket, Pending& load, bool waits) {
+  const Request& request = load.request;
+  const Duration timeout = request.wait + kRecordLoadTimeout;
+  load.waits = waits;
+  load.read = member_.reads.Fetch({.partition = {.topic = request.log.topic, .partition = request.log.partition},
+                                   .start = request.offset,
+                                   .min_bytes = waits ? size_t{1} : size_t{0},
+                                   .max_bytes = request.bytes_max,
+                                   .max_wait = request.wait,
+                                   .deadline = member_.time.In(timeout)},
+                                  {.principal = "", .address = "", .deadline = member_.time.clock().Now() + timeout}, ticket, *this);
 }
 
 void RecordLoader::Cancel(uint64_t ticket) {
@@ -52,6 +57,9 @@ void RecordLoader::OnRead(uint64_t token, ReadAnswer answer) {
   load.last_stable_offset = answer.result.last_stable_offset();
   load.high_watermark = answer.result.high_watermark;
   if (!answer.status.ok()) return Finish(token, answer.status);
+  // The records are in the object store, and their download has only begun.
+  const bool downloads = answer.result.next_offset <= load.request.offset && load.request.offset < load.last_stable_offset;
+  if (downloads && !load.waits) return Fetch(token, load, true);
   const SourceLog& log = load.request.log;
   // A job's key is hashed with the name of its topic, which a deleted topic does not have.
   if (const Result<GroupId> group = GroupOf(member_.image(), {.topic = log.topic, .partition = log.partition}); !group.ok()) {

@@ -51,12 +51,14 @@ class RecordLoader final : private ReadSink {
   struct Pending {
     Request request;
     Done done;
-    uint64_t read = 0;  // 0: the batches are being indexed
+    uint64_t read = 0;   // 0: the batches are being indexed
+    bool waits = false;  // the read waits for records, and for their download
     Offset log_start = {};
     Offset last_stable_offset = {};
     Offset high_watermark = {};
   };
 
+  void Fetch(uint64_t ticket, Pending& load, bool waits);
   void OnRead(uint64_t token, ReadAnswer answer) override;
   void Index(uint64_t ticket, RecordRange range, std::vector<partition::FetchedBatch> batches);
   void Finish(uint64_t ticket, Result<RecordRange> range);

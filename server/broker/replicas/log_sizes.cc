@@ -85,6 +85,11 @@ metadata::GroupGrowth LogSizes::GrowthOf(GroupId group, uint64_t bytes) const {
   metadata::GroupGrowth growth{.bytes_per_day = pace->second.bytes_per_day()};
   const partition::PartitionConfig& config = partition->config();
   const uint64_t then = bytes + 7 * growth.bytes_per_day;
+  // Evictions keep a tiered log from filling a disk. TierService warns when they fail.
+  if (config.tiering != nullptr && !config.tiering->paused) {
+    growth.expiring_bytes = 7 * growth.bytes_per_day;
+    return growth;
+  }
   if (config.retention_ms >= 0) {
     growth.expiring_bytes = partition->retention().BytesExpiringWithin(kWeekMillis);
     const int64_t rest_ms = kWeekMillis - std::min(config.retention_ms, kWeekMillis);

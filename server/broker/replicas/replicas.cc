@@ -9,6 +9,7 @@
 #include "server/feature_levels.h"
 #include "server/metadata/compacted_topics.h"
 #include "server/metadata/config_schema.h"
+#include "server/metadata/tiered_topics.h"
 #include "server/metadata/topic_modes.h"
 #include "server/metadata/transactional_topics.h"
 
@@ -37,6 +38,24 @@ Status StillAMember() {
   return Status(Reason::kConfigurationPending, "the replica is rebuilt once the other replicas are caught up and have a quorum without it");
 }
 
+std::shared_ptr<const partition::TieringConfig> TieringConfigOf(const metadata::Image& image, const metadata::Topic& topic) {
+  if (!metadata::IsTiered(topic)) return nullptr;
+  const auto number = [&](std::string_view name) { return metadata::IntegerOf(EffectiveSetting(image, topic, name)); };
+  partition::TieringConfig config{.paused = EffectiveSetting(image, topic, metadata::kTieringSetting).value == "paused",
+                                  .local_retention_ms = number("local_retention_ms"),
+                                  .local_retention_bytes = number("local_retention_bytes"),
+                                  .upload_interval_ms = number("upload_interval_ms"),
+                                  .topic = {.name = topic.shelved ? topic.shelved->name : topic.name,
+                                            .partition_count = static_cast<uint32_t>(topic.partitions.size()),
+                                            .replication_factor = topic.replication_factor,
+                                            .created_at_ms = topic.created_at_ms,
+                                            .config_version = topic.config_version}};
+  for (const auto& [name, value] : topic.configs) {
+    if (!metadata::IsKafkaConfig(name)) config.topic.settings.emplace(name, value);
+  }
+  return std::make_shared<const partition::TieringConfig>(std::move(config));
+}
+
 }  // namespace
 
 partition::PartitionConfig PartitionConfigOf(const metadata::Image& image, const metadata::Topic& topic) {
@@ -58,6 +77,7 @@ partition::PartitionConfig PartitionConfigOf(const metadata::Image& image, const
   config.shelved = topic.shelved.has_value();
   config.mode = static_cast<partition::TopicMode>(metadata::ModeStateOf(topic).mode);
   config.mode_epoch = metadata::ModeStateOf(topic).epoch;
+  config.tiering = TieringConfigOf(image, topic);
   if (topic.topic_namespace == metadata::kSystemNamespace && topic.name == metadata::kAuditTopic) {
     config.retention_ms = number("retention_ms");
     return config;  // not vital: strangers could fill a disk's reserve with their refusals
@@ -325,6 +345,8 @@ bool Replicas::HandsOver(GroupId group) {
 
 Replicas::Replica& Replicas::Make(GroupId group, ReplicaId self, const metadata::PartitionKey& key) {
   const Clock& clock = around_.append_clock != nullptr ? *around_.append_clock : around_.time.clock();
+  std::string folder =
+      around_.remote == nullptr ? "" : tier::PartitionFolder(image_->cluster->id.ToString(), key.topic.ToString(), key.partition);
   Replica& replica = replicas_[group];
   replica.key = key;
   replica.self = self;
@@ -338,7 +360,9 @@ Replicas::Replica& Replicas::Make(GroupId group, ReplicaId self, const metadata:
                                                                                      .witness = around_.witness,
                                                                                      .compaction_slots = &cleaning_,
                                                                                      .disks = around_.disks,
-                                                                                     .timers = &timers_},
+                                                                                     .timers = &timers_,
+                                                                                     .remote = around_.remote,
+                                                                                     .store_folder = std::move(folder)},
                                                              options_, ConfigOf(key));
   return replica;
 }

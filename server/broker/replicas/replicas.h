@@ -58,6 +58,7 @@ class Replicas final : private raft::GroupSink, private partition::LeadershipLis
     const Clock* append_clock = nullptr;
     const partition::ClockWitness* witness = nullptr;
     partition::DiskGate* disks = nullptr;
+    tier::RemoteLog* remote = nullptr;
   };
 
   // References outlive this.

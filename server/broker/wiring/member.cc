@@ -89,6 +89,12 @@ Member::Member(const BrokerOptions& options, const BrokerSurroundings& around, s
       waits_(around.executor, time_),
       mover_(Context()),
       catch_up_(Context()),
+      tier_(Context(), options.tier,
+            {.decisions = decisions_,
+             .store = around.tier,
+             .disk_space = [this] { return disk_.space(); },
+             .disk_reserve_bytes = options.disk.reserve_bytes},
+            Random(Random(random).Next() ^ 0x74696572)),
       replicas_({.host = host_,
                  .store = around.store,
                  .executor = around.executor,
@@ -97,7 +103,8 @@ Member::Member(const BrokerOptions& options, const BrokerSurroundings& around, s
                  .leaders = leaders_,
                  .append_clock = &cluster_clock_,
                  .witness = &cluster_clock_,
-                 .disks = &disk_space_gate_},
+                 .disks = &disk_space_gate_,
+                 .remote = tier_.remote()},
                 self_, options.partition),
       sizes_(host_, replicas_, around.store, time_),
       dispatcher_({.self = self_,
@@ -178,12 +185,14 @@ Member::Member(const BrokerOptions& options, const BrokerSurroundings& around, s
                          .disk_space = [this] { return disk_.space(); },
                          .warnings = [this] { return Warnings(); },
                          .unfit_to_lead = [this] { return !disk_.fitness().fit(); },
+                         .store_problem = [this] { return tier_.StoreProblem(); },
                          .on_unknown = callbacks_.on_unknown}),
       clock_watch_(Context(), cluster_clock_),
       disk_space_gate_(Context(), options.disk.reserve_bytes, options.disk_space),
       log_watch_(Context()),
-      services_{&clock_watch_, &topic_calls_, &partition_calls_,   &cluster_calls_, &consume_calls_,    &key_calls_,       &producer_calls_,
-                &group_calls_, &lock_calls_,  &transaction_calls_, &queue_calls_,   &membership_calls_, &disk_space_gate_, &log_watch_},
+      services_{&clock_watch_, &topic_calls_,      &partition_calls_, &cluster_calls_, &consume_calls_,
+                &key_calls_,   &producer_calls_,   &group_calls_,     &lock_calls_,    &transaction_calls_,
+                &queue_calls_, &membership_calls_, &disk_space_gate_, &log_watch_,     &tier_},
       audit_writer_(MakeAuditWriter(ContextOfAccess())),
       access_services_{MakeLoginCalls(ContextOfAccess()), MakeSecurityCalls(ContextOfAccess()), MakeQuotaReports(ContextOfAccess()),
                        MakeAuditCalls(ContextOfAccess())},
@@ -561,6 +570,7 @@ std::vector<std::string> Member::Warnings() const {
   if (std::optional<std::string> warning = audit_writer_->Warning()) warnings.push_back(*std::move(warning));
   for (std::string& warning : disk_.Warnings()) warnings.push_back(std::move(warning));
   if (std::optional<std::string> stalled = log_watch_.Warning()) warnings.push_back(*std::move(stalled));
+  if (std::optional<std::string> failing = tier_.Warning()) warnings.push_back(*std::move(failing));
   return warnings;
 }
 
@@ -679,7 +689,8 @@ MemberCounters Member::counters() const {
                           .group_lags = group_calls_.lags(),
                           .queues = queue_calls_.metrics(),
                           .locks = lock_calls_.counters(),
-                          .transactions = transaction_calls_.counters()};
+                          .transactions = transaction_calls_.counters(),
+                          .tier = tier_.counters()};
   image().groups.ForEach([&](GroupId group, const metadata::PartitionKey&) {
     if (leaders_.Of(group).node.value() == 0) ++counters.leaderless;
   });

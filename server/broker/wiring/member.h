@@ -5,6 +5,7 @@
 #include <array>
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -41,6 +42,7 @@
 #include "server/broker/routing/call_board.h"
 #include "server/broker/service/decisions.h"
 #include "server/broker/service/member_context.h"
+#include "server/broker/tier/tier_service.h"
 #include "server/broker/transactions/transaction_calls.h"
 #include "server/broker/wiring/options.h"
 #include "server/metadata/leader_balance.h"
@@ -89,6 +91,7 @@ struct MemberCounters {
   std::shared_ptr<const QueueMetrics> queues;  // never null
   LockCounters locks;
   TransactionCounters transactions;
+  std::optional<TierCounters> tier;
 };
 
 class Member final : private metadata::MetadataListener, private LeaderListener, private raft::GroupSink {
@@ -203,6 +206,7 @@ class Member final : private metadata::MetadataListener, private LeaderListener,
   LeaderWaits waits_;
   ReplicaMover mover_;  // before the replicas: it is told when they close
   CatchUp catch_up_;    // so is this
+  TierService tier_;    // they use it
   Replicas replicas_;
   LogSizes sizes_;
   Dispatcher dispatcher_;

@@ -15,6 +15,7 @@
 #include "server/metadata/image.h"
 #include "server/metadata/metadata_machine.h"
 #include "server/partition/config.h"
+#include "server/tier/options.h"
 #include "storage/base/clock.h"
 #include "storage/log/log_store.h"
 
@@ -38,6 +39,7 @@ struct BrokerOptions {
   // Of the metadata's log, between two snapshots.
   size_t metadata_snapshot_bytes = metadata::kSnapshotAfterBytes;
   partition::PartitionOptions partition;
+  tier::Options tier;
   StreamOptions streams;
   coordinator::Slack lock_log = locks::limits::kLogSlack;
   AccessOptions access;
@@ -62,6 +64,8 @@ struct BrokerSurroundings {
   const Clock& clock;
   // Derives keys from passwords. Null: `readers` does.
   raft::Executor* passwords = nullptr;
+  // Null: this node has no object store. Its threads stop before the executor.
+  const tier::Surroundings* tier = nullptr;
 };
 
 }  // namespace flotilla::broker

@@ -2,6 +2,7 @@
 flotilla_library(flotilla_broker_sim
   SOURCES
     batches.cc
+    bucket.cc
     classic_members.cc
     commit_clients.cc
     connections.cc
@@ -30,6 +31,7 @@ flotilla_library(flotilla_broker_sim
     simulation.cc
     swarm.cc
     compacted_topic_client.cc
+    tier_auditor.cc
     transaction_auditor.cc
     transaction_client.cc
     transaction_ledger.cc
@@ -85,3 +87,4 @@ flotilla_broker_workload(Transactions 70000001 40 1000)
 flotilla_broker_workload(Copies 80000001 40 1000)
 flotilla_broker_workload(Queues 90000001 40 1000)
 flotilla_broker_workload(SelfHealing 100000001 20 1000)
+flotilla_broker_workload(Tiering 110000001 100 1000)

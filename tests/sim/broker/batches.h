@@ -7,6 +7,7 @@
 
 #include "flotilla/v1/records.pb.h"
 #include "server/partition/batch.h"
+#include "storage/log/entry.h"
 
 namespace flotilla::sim::broker {
 
@@ -18,5 +19,7 @@ uint64_t NumberIn(const v1::Record& record);
 void FillBatch(const v1::RecordSet& records, v1::Codec codec, v1::RecordBatch* batch);
 // The records of a batch as the broker stores it. Nothing: these bytes are none.
 std::optional<v1::RecordSet> RecordsIn(const partition::BatchHeader& header, std::string_view stored);
+// The record at `offset` of an entry that holds it; 0: none of ours.
+uint64_t RecordAt(const storage::Entry& entry, int64_t offset);
 
 }  // namespace flotilla::sim::broker

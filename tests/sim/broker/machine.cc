@@ -79,6 +79,7 @@ flotilla::broker::BrokerOptions Machine::Options() {
   options.tick = std::chrono::microseconds(swarm.tick);
   options.core = swarm.core;
   options.partition = swarm.partition;
+  options.tier = swarm.tier;
   options.metadata_snapshot_bytes = swarm.metadata_snapshot_bytes;
   options.keep_entries_for_followers = swarm.keep_entries_for_followers;
   options.lock_log = swarm.lock_log;
@@ -93,15 +94,18 @@ void Machine::Boot() {
   BeginLife();
   program_ = std::make_unique<Program>();
   program_->features = installed_;
+  if (environment_.swarm.tiering) program_->tier.emplace(environment_.bucket, *this);
   program_->network = std::make_unique<SimPeerNetwork>(*this, directory_, program_->sink, random().Fork());
-  program_->broker = std::make_unique<flotilla::broker::Broker>(Options(),
-                                                                flotilla::broker::BrokerSurroundings{.executor = executor(),
-                                                                                                     .readers = readers(),
-                                                                                                     .store = hooked_store(),
-                                                                                                     .file = file_,
-                                                                                                     .network = *program_->network,
-                                                                                                     .clock = clock_},
-                                                                random().Fork());
+  program_->broker = std::make_unique<flotilla::broker::Broker>(
+      Options(),
+      flotilla::broker::BrokerSurroundings{.executor = executor(),
+                                           .readers = readers(),
+                                           .store = hooked_store(),
+                                           .file = file_,
+                                           .network = *program_->network,
+                                           .clock = clock_,
+                                           .tier = program_->tier ? &program_->tier->around : nullptr},
+      random().Fork());
   program_->sink.sink = program_->broker.get();
   Post([this] { StartBroker(); });
   const Time first_tick = static_cast<Time>(random().Below(static_cast<uint64_t>(environment_.swarm.tick)));

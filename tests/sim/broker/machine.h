@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 
@@ -50,6 +51,7 @@ struct Environment {
   Tally& tally;
   Verdict& verdict;
   const Swarm& swarm;
+  Bucket& bucket;
 };
 
 // Something at a machine that lives no longer than its process: a session of a client or of a peer.
@@ -133,7 +135,15 @@ class Machine final : public Computer {
     void OnUnreachable(NodeId node) override { sink->OnUnreachable(node); }
     flotilla::broker::PeerSink* sink = nullptr;
   };
+  struct Tier {
+    Tier(Bucket& bucket, Computer& computer)
+        : writers(bucket, computer, false), readers(bucket, computer, true), around{bucket, writers, readers} {}
+    Bucket::Threads writers;
+    Bucket::Threads readers;
+    tier::Surroundings around;
+  };
   struct Program {
+    std::optional<Tier> tier;
     LateSink sink;
     std::unique_ptr<SimPeerNetwork> network;
     std::unique_ptr<flotilla::broker::Broker> broker;

@@ -25,6 +25,7 @@
 #include "tests/sim/broker/queue_clients.h"
 #include "tests/sim/broker/readers.h"
 #include "tests/sim/broker/rescuers.h"
+#include "tests/sim/broker/tier_auditor.h"
 #include "tests/sim/broker/transaction_auditor.h"
 #include "tests/sim/broker/transactional_producer.h"
 #include "tests/sim/broker/upgraders.h"
@@ -88,6 +89,7 @@ class Simulation {
     if (swarm.copiers != 0) AddCopyClients(swarm.copiers);
     add(swarm.self_healing ? 1 : 0, [this] { return std::make_unique<Orchestrator>(world_); });
     if (swarm.queue_workers != 0) AddQueueClients(swarm.queue_workers);
+    add(swarm.tiering ? 1 : 0, [this] { return std::make_unique<TierAuditor>(world_); });
   }
 
   void Run() {

@@ -1,5 +1,6 @@
 #include "tests/sim/broker/swarm.h"
 
+#include <array>
 #include <sstream>
 
 #include "server/metadata/metadata_machine.h"
@@ -188,9 +189,37 @@ void MakeSelfHealing(Random& random, Swarm* swarm) {
   swarm->partition_producers = swarm->plain_producers = swarm->fetchers = 1;
 }
 
+// Tiny objects, and a manifest that folds again and again.
+Swarm MakeTiering(uint64_t seed) {
+  constexpr std::array kWorkloads = {Swarm::kSeedsWithRetention, Swarm::kSeedsWithTransactions, Swarm::kSeedsWithCopies,
+                                     Swarm::kSeedsWithQueues, Swarm::kSeedsWithGroups};
+  Random random(seed);
+  Swarm swarm;
+  do {
+    swarm = MakeSwarm(kWorkloads.at(seed % kWorkloads.size()) + random.Below(10'000'000));
+  } while (swarm.upgrades || swarm.lost_disks != 0 || swarm.compacted_copy);
+  swarm.seed = seed;
+  swarm.tiering = true;
+  swarm.tier = {.object_bytes = OneOf<size_t>(random, {300, 3000, 100'000}),
+                .block_bytes = OneOf<size_t>(random, {1, 500}),
+                .group_size = random.Between(2, 4),
+                .cache_bytes = OneOf<size_t>(random, {100'000, 1'000'000}),
+                .delete_delay = std::chrono::seconds(2),
+                .marker_lease = std::chrono::seconds(6),
+                .token_interval = std::chrono::seconds(15)};
+  // A transaction copies what one fetch returns, which is at most one object.
+  if (swarm.transaction_clients != 0) swarm.tier.object_bytes *= 10;
+  swarm.bucket = {.fails = OneOf<uint64_t>(random, {0, 8, 50}),
+                  .lies = OneOf<uint64_t>(random, {0, 10, 50}),
+                  .stalls = OneOf<uint64_t>(random, {0, 10, 50}),
+                  .outage = Sometimes(random, 2, 5 * kSecond, 20 * kSecond)};
+  return swarm;
+}
+
 }  // namespace
 
 Swarm MakeSwarm(uint64_t seed) {
+  if (seed >= Swarm::kSeedsWithTiering && seed < Swarm::kSeedsWithTieringEnd) return MakeTiering(seed);
   Random random(seed ^ 0xB20CE25EEDULL);
   Swarm swarm;
   swarm.seed = seed;

@@ -10,7 +10,9 @@
 #include "server/broker/disk/disk_fitness.h"
 #include "server/coordinator/locks/limits.h"
 #include "server/partition/config.h"
+#include "server/tier/options.h"
 #include "storage/memory/memory_store.h"
+#include "tests/sim/broker/bucket.h"
 #include "tests/sim/broker/wires.h"
 #include "tests/sim/event_queue.h"
 
@@ -138,6 +140,12 @@ struct Swarm {
   static constexpr uint64_t kSeedsWithSelfHealing = 100'000'000;
   static constexpr uint64_t kSeedsWithSelfHealingEnd = 110'000'000;
   bool self_healing = false;
+  // These seeds run one of the workloads above on tiered topics, and never lose a majority.
+  static constexpr uint64_t kSeedsWithTiering = 110'000'000;
+  static constexpr uint64_t kSeedsWithTieringEnd = 120'000'000;
+  bool tiering = false;
+  tier::Options tier;
+  BucketFaults bucket;
   int64_t clock_jump_ms_max = 600'000;
   uint32_t topics_first = 2;
   uint32_t topics_max = 5;

@@ -48,7 +48,9 @@ void TransactionAuditor::Follow(const TransactionLedger::TopicPartition& partiti
   Fetch(partition, offset, [this, partition, offset](const std::optional<Fetched>& fetched) {
     int64_t next = fetched ? fetched->next_offset : offset;
     // Another leader must return the same records.
-    if (random_.OneIn(10)) next = static_cast<int64_t>(random_.Below(static_cast<uint64_t>(next) + 1));
+    // Tiny objects end each fetch, so this reader would never arrive.
+    if (random_.OneIn(10) && !(stopped_ && world_.swarm().tiering))
+      next = static_cast<int64_t>(random_.Below(static_cast<uint64_t>(next) + 1));
     Soon(std::bind_front(&TransactionAuditor::Follow, this, partition, next));
   });
 }
@@ -67,8 +69,8 @@ void TransactionAuditor::CheckReplicas() {
         const partition::Partition* replica = usable ? machine->broker().PartitionOf(placement->group) : nullptr;
         if (replica == nullptr || !replica->fault().ok()) continue;
         if (replica->transactions().open_count() != 0) unsettled_replica_ = "a replica of " + name + " has an open transaction";
-        // A compacted log is truncated, so a new replica does not pass through the same states.
-        if (name == kCompactedTopic) continue;
+        // A compacted or tiered log is truncated, so a new replica does not pass through the same states.
+        if (name == kCompactedTopic || world_.swarm().tiering) continue;
         CheckReplica(placement->group, *replica);
         aborted_counts.insert(replica->transactions().aborted_count());
       }

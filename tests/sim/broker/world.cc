@@ -34,12 +34,14 @@ World::World(const Swarm& swarm, const Excerpt& excerpt, Trace::Mode mode, std::
       trace_(events_, mode, 400, trace_out),
       random_(swarm.seed),
       wires_(events_, random_.Fork(), tally_),
+      bucket_(events_, tally_, swarm_.bucket, Random(swarm.seed ^ 0x6275636b6574)),
       witness_(machines_, verdict_, tally_, trace_),
       ledger_(verdict_, tally_, &witness_),
       moves_(verdict_, tally_) {
   ledger_.Follow(events_, swarm_.faults.clock_jump != 0);
   wires_.SetConditions(swarm_.wires);
-  const Environment environment{.events = events_, .wires = wires_, .trace = trace_, .tally = tally_, .verdict = verdict_, .swarm = swarm_};
+  const Environment environment{
+      .events = events_, .wires = wires_, .trace = trace_, .tally = tally_, .verdict = verdict_, .swarm = swarm_, .bucket = bucket_};
   connections_ = std::make_unique<Connections>(environment, random_.Fork());
   for (uint32_t i = 1; i <= swarm_.machines; ++i) {
     machines_.push_back(std::make_unique<Machine>(Place{i}, environment, static_cast<MachineOwner&>(*this),

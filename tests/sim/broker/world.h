@@ -30,6 +30,7 @@ class World final : private MachineOwner, private PeerDirectory {
   Tally& tally() { return tally_; }
   Verdict& verdict() { return verdict_; }
   Wires& wires() { return wires_; }
+  Bucket& bucket() { return bucket_; }
   Ledger& ledger() { return ledger_; }
   Witness& witness() { return witness_; }
   Connections& connections() { return *connections_; }
@@ -85,6 +86,7 @@ class World final : private MachineOwner, private PeerDirectory {
   Tally tally_;
   Random random_;
   Wires wires_;
+  Bucket bucket_;
   Verdict verdict_;
   std::vector<std::unique_ptr<Machine>> machines_;
   Witness witness_;

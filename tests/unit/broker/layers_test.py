@@ -6,7 +6,7 @@ import unittest
 BROKER = pathlib.Path(__file__).resolve().parents[3] / "server/broker"
 
 # From the bottom up. A folder includes only from itself and from those before it. "." is server/broker itself.
-LAYERS = [".", "replicas", "messages", "routing", "data", "service", "disk", "cluster", "coordinators", "access", "calls",
+LAYERS = [".", "replicas", "messages", "routing", "data", "service", "disk", "tier", "cluster", "coordinators", "access", "calls",
           "groups", "locks", "transactions", "queues", "wiring"]
 
 

@@ -46,6 +46,8 @@ grpc: {stream_heartbeat: 6s}
 raft: {tick: 10ms, heartbeat: 80ms, election_timeout: 900ms}
 storage: {block_cache: 10MiB, write_buffer: 110MiB, wal_max: 120MiB, background_jobs: 13, direct_io: false, disk_reserve: 140MiB,
           slow_sync: 120ms, slow_for: 7s, well_for: 3m, log_families: 15, write_once_from: 3MiB}
+tier: {location: "s3://b/p", s3_endpoint: "https://s3.example.org", s3_region: r2, credentials_file: /keys, ca_file: /sca, cache: 150MiB,
+       upload_rate: 160MiB, object_size: 17MiB, delete_delay: 8m}
 log: {level: error, to: file, dir: /logs, verbosity: 2}
 )",
                                           kHost);
@@ -82,6 +84,15 @@ log: {level: error, to: file, dir: /logs, verbosity: 2}
                                     .slow_for = 7s,
                                     .well_for = 3min,
                                     .log_families = 15},
+                        .tier = {.location = "s3://b/p",
+                                 .s3_endpoint = "https://s3.example.org",
+                                 .s3_region = "r2",
+                                 .credentials_file = "/keys",
+                                 .ca_file = "/sca",
+                                 .cache_bytes = 150 * kMiB,
+                                 .upload_rate_bytes = 160 * kMiB,
+                                 .object_bytes = 17 * kMiB,
+                                 .delete_delay = 8min},
                         .log = {.level = LogLevel::kError, .to = LogTarget::kFile, .dir = "/logs", .verbosity = 2}};
   EXPECT_EQ(loaded.config, expected);
   EXPECT_EQ(loaded.config.raft.heartbeat_ticks(), 8u);

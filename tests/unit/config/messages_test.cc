@@ -40,7 +40,7 @@ const Case kFileCases[] = {
      {"f.yaml:1:1: cluster.name is written in two lines: cluster:, and indented below it name: with its value"}},
     {"SectionLikeNothing",
      "zookeeper: a\n",
-     {"f.yaml:1:1: unknown key zookeeper; the sections are node, cluster, listen, tls, limits, grpc, raft, storage, log"}},
+     {"f.yaml:1:1: unknown key zookeeper; the sections are node, cluster, listen, tls, limits, grpc, raft, storage, tier, log"}},
     {"UnknownKey", "limits:\n  max_stream: 1\n", {"f.yaml:2:3: unknown key limits.max_stream; did you mean limits.max_streams?"}},
     {"KeyOfAnotherSection", "node:\n  seeds: []\n", {"f.yaml:2:3: unknown key node.seeds; did you mean cluster.seeds?"}},
     {"KeyLikeNothing", "grpc:\n  xyzzyxyzzy: 1\n", {"f.yaml:2:3: unknown key grpc.xyzzyxyzzy; the keys of grpc are stream_heartbeat"}},

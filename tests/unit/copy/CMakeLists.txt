@@ -6,7 +6,7 @@ set(engine_tests chunk_test.cc copy_requests_test.cc engine_test.cc holes_test.c
 set(mirror_tests mirror_decisions_test.cc mirror_offsets_test.cc)
 
 # backup/
-set(backup_tests backup_format_test.cc backup_store_test.cc backup_test.cc)
+set(backup_tests backup_format_test.cc backup_test.cc)
 
 flotilla_test(
   copy_test

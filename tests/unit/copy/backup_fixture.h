@@ -15,6 +15,7 @@
 #include "client/copy/backup/errors.h"
 #include "client/copy/patterns.h"
 #include "storage/base/crc32c.h"
+#include "storage/objects/stores.h"
 #include "tests/support/scratch_directory.h"
 
 namespace flotilla::copy {
@@ -171,7 +172,7 @@ class BackupFixture : public testing::Test {
   }
 
   ScratchDirectory directory;
-  std::unique_ptr<ObjectStore> store = NewDirectoryStore(directory.path());
+  std::unique_ptr<ObjectStore> store = std::make_unique<ObjectStore>(objects::NewDirectoryStore(directory.path(), false));
   ShiftedBackupClock clock;
   BackedUpCluster cluster;
   BackedUpLog& orders = cluster.logs["orders"];

@@ -18,7 +18,7 @@ const std::set<std::string> kOtherCodeForClients = {"NOT_LEADER", "OUTCOME_UNKNO
 
 std::vector<Reason> Reasons() {
   std::vector<Reason> all;
-  for (int i = 1; i <= static_cast<int>(Reason::kCancelled); ++i) all.push_back(static_cast<Reason>(i));
+  for (int i = 1; i <= static_cast<int>(kLastReason); ++i) all.push_back(static_cast<Reason>(i));
   return all;
 }
 

@@ -50,6 +50,14 @@ export interface PartitionDetails {
   sizeBytes: Int64;
   oldestAppendTimeMs: Int64;
   openTransactionCount: number;
+  tier?: TieredLog; // then `sizeBytes` is the size of the local log
+}
+
+export interface TieredLog {
+  localStartOffset: Int64;
+  uploadedEndOffset: Int64;
+  storedBytes: Int64;
+  problem: string;
 }
 
 export interface NewTopic {

@@ -3,7 +3,7 @@ import { Config, ConfigChange, previewConfigChange } from "../../api/config";
 import { TopicRef } from "../../api/rpc";
 import { listPartitions, PartitionDetails } from "../../api/topics";
 import { formatBytes, formatCount, plural, sum } from "../../lib/format";
-import { recordCount } from "../topics/PartitionsTab";
+import { logBytes, recordCount } from "../topics/PartitionsTab";
 import { countExpired } from "./expiry";
 
 /** Sentences for the user. */
@@ -58,11 +58,11 @@ async function describeDeletions(topic: TopicRef, limits: LoweredLimits, signal:
 
   const deleted = partitions.map((partition, index) => {
     const records = Math.max(expired?.counts[index] ?? 0, countOverSize(partition, limits.retentionBytes));
-    return { records, bytes: (Number(partition.sizeBytes) * records) / recordCount(partition) };
+    return { records, bytes: (logBytes(partition) * records) / recordCount(partition) };
   });
   const records = sum(deleted.map(({ records }) => records));
   const total = plural(sum(partitions.map(recordCount)), "record");
-  const totalSize = formatBytes(sum(partitions.map(({ sizeBytes }) => sizeBytes)));
+  const totalSize = formatBytes(sum(partitions.map(logBytes)));
   const unanswered = all.filter(({ leaderAnswered }) => !leaderAnswered).length;
 
   const sentences = [];
@@ -82,6 +82,6 @@ async function describeDeletions(topic: TopicRef, limits: LoweredLimits, signal:
 }
 
 function countOverSize(partition: PartitionDetails, retentionBytes = Infinity): number {
-  const bytes = Number(partition.sizeBytes);
+  const bytes = logBytes(partition);
   return bytes > retentionBytes ? Math.ceil((recordCount(partition) * (bytes - retentionBytes)) / bytes) : 0;
 }

@@ -58,6 +58,22 @@ const COLUMNS: Column<PartitionDetails>[] = [
   },
 ];
 
+const TIER_COLUMNS: typeof COLUMNS = [
+  {
+    title: "Local start offset",
+    kind: "number",
+    secondary: true,
+    cell: ifAnswered((row) => row.tier?.localStartOffset ?? row.logStartOffset),
+  },
+  { title: "In object store", kind: "number", cell: ifAnswered((row) => formatBytes(row.tier?.storedBytes ?? 0)) },
+  { title: "Tiering problem", cell: ({ tier }) => (tier?.problem ? <Status tone="bad">{tier.problem}</Status> : "None") },
+];
+
+/** Of the local log and the object store together, approximately. */
+export function logBytes({ sizeBytes, tier }: PartitionDetails): number {
+  return Math.max(Number(sizeBytes), Number(tier?.storedBytes ?? 0));
+}
+
 /** An upper bound in a topic with compaction or transactions. */
 export function recordCount({ logStartOffset, highWatermark }: PartitionDetails): number {
   return Number(BigInt(highWatermark) - BigInt(logStartOffset));
@@ -72,7 +88,13 @@ export function PartitionsTab({ topic, partitions }: { topic: Topic; partitions:
   return (
     <Card title="Partitions" aside={add}>
       <Loaded query={partitions}>
-        {(rows) => <Table rows={rows} columns={COLUMNS} rowKey={({ partition }) => partition.partition} />}
+        {(rows) => (
+          <Table
+            rows={rows}
+            columns={rows.some(({ tier }) => tier) ? [...COLUMNS, ...TIER_COLUMNS] : COLUMNS}
+            rowKey={({ partition }) => partition.partition}
+          />
+        )}
       </Loaded>
     </Card>
   );

@@ -23,7 +23,7 @@ import { RecordsTab } from "../records/RecordsTab";
 import { WriteRecordDialog } from "../records/WriteRecordDialog";
 import { SettingsTab } from "../settings/SettingsTab";
 import { DeleteTopicDialog } from "./DeleteTopicDialog";
-import { PartitionsTab, recordCount } from "./PartitionsTab";
+import { logBytes, PartitionsTab, recordCount } from "./PartitionsTab";
 import { ModeNotice, originOf } from "./TopicMode";
 
 const TABS = new Map<string, ComponentType<{ topic: Topic; partitions: Query<PartitionDetails[]> }>>([
@@ -65,11 +65,12 @@ export function TopicPage({ name }: { name: string }) {
 function describe(topic: Topic, partitions?: PartitionDetails[]): string {
   const facts = [plural(topic.partitionCount, "partition"), plural(topic.replicationFactor, "replica")];
   if (isCompacted(topic)) facts.push("compacted");
+  if (partitions?.some(({ tier }) => tier)) facts.push("tiered");
   if (partitions?.every(({ leaderAnswered }) => leaderAnswered)) {
     const hasGaps = isCompacted(topic) || topic.copy !== undefined;
     const records = sum(partitions.map(recordCount));
     facts.push((hasGaps && records > 0 ? "up to " : "") + plural(records, "record"));
-    facts.push(formatBytes(sum(partitions.map(({ sizeBytes }) => sizeBytes))));
+    facts.push(formatBytes(sum(partitions.map(logBytes))));
   }
   if (topic.copy && !isCopy(topic)) facts.push(`was a copy of ${originOf(topic.copy)}`);
   return facts.join(" · ");

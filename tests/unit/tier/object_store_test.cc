@@ -3,44 +3,54 @@
 
 #include <filesystem>
 
-#include "client/copy/backup/s3_protocol.h"
+#include "storage/objects/s3_protocol.h"
 #include "tests/support/scratch_directory.h"
 
-namespace flotilla::copy {
+namespace flotilla::objects {
 namespace {
 
-TEST(BackupDirectory, FilesAreWrittenListedReadAndDeleted) {
+TEST(DirectoryStore, FilesAreWrittenListedReadAndDeleted) {
   const ScratchDirectory directory;
-  const auto store = NewDirectoryStore(directory / "new/place/");
-  EXPECT_EQ(store->List("data/").error().code(), client::ErrorCode::kNotFound);
+  const auto store = NewDirectoryStore(directory / "new/place/", false);
+  EXPECT_EQ(FailureOf(store->List("data/", kAllObjects).status()), Failure::kNotFound);
   ASSERT_TRUE(store->Put("data/a/1.data", Bytes::Static("abc")).ok());
-  EXPECT_EQ(store->List("data/")->at(0).name, "data/a/1.data");
-  EXPECT_TRUE(store->List("manifests/")->empty());
+  EXPECT_EQ(store->List("data/", kAllObjects)->at(0).name, "data/a/1.data");
+  EXPECT_TRUE(store->List("manifests/", kAllObjects)->empty());
   EXPECT_EQ(store->Get("data/a/1.data", 3)->view(), "abc");
-  EXPECT_EQ(store->Get("data/a/1.data", 2).error().reason(), "LIMIT_EXCEEDED");
+  EXPECT_EQ(store->Get("data/a/1.data", 2).status().reason(), Reason::kLimitExceeded);
+  EXPECT_EQ(store->GetRange("data/a/1.data", {.position = 1, .bytes = 5})->view(), "bc");
   using std::filesystem::perms;
   EXPECT_EQ(std::filesystem::status(directory / "new/place").permissions() & perms::all, perms::owner_all);
   EXPECT_EQ(std::filesystem::status(directory / "new/place/data/a/1.data").permissions(), perms::owner_read | perms::owner_write);
   EXPECT_TRUE(store->Delete("data/a/1.data").ok());
   EXPECT_TRUE(store->Delete("data/a/1.data").ok());
-  EXPECT_EQ(store->Get("data/a/1.data", 3).error().code(), client::ErrorCode::kNotFound);
+  EXPECT_EQ(FailureOf(store->Get("data/a/1.data", 3).status()), Failure::kNotFound);
 }
 
-TEST(BackupDirectory, NoNameLeavesTheStore) {
+TEST(DirectoryStore, NoNameLeavesTheStore) {
   const ScratchDirectory directory;
-  const auto store = NewDirectoryStore(directory / "place");
+  const auto store = NewDirectoryStore(directory / "place", false);
   for (const char* name : {"../outside", "a/../../outside", "a//b", "a/", "", "a b", "A"}) {
-    EXPECT_EQ(store->Put(name, Bytes::Static("x")).reason(), "INVALID_ARGUMENT") << name;
+    EXPECT_EQ(store->Put(name, Bytes::Static("x")).reason(), Reason::kInvalidArgument) << name;
   }
   EXPECT_FALSE(CheckObjectName("/absolute").ok());
   EXPECT_TRUE(std::filesystem::is_empty(directory.path()));
 }
 
-S3Options ValidS3Options() {
-  return {.bucket = "b", .prefix = "p/q", .region = "eu-west-1", .access_key_id = "id", .secret_access_key = "s"};
+TEST(DirectoryStore, NothingIsWrittenBelowAMountPointWithoutItsTopFolder) {
+  const ScratchDirectory directory;
+  const auto store = NewDirectoryStore(directory.path(), true);
+  EXPECT_FALSE(store->Put("cluster/a/1.log", Bytes::Static("x")).ok());
+  EXPECT_TRUE(std::filesystem::is_empty(directory.path()));
+  ASSERT_TRUE(store->MakeTopFolder("cluster").ok());
+  EXPECT_TRUE(store->Put("cluster/a/1.log", Bytes::Static("x")).ok());
 }
 
-TEST(BackupS3, TheBucketIsInTheHostNameOnlyAtAwsAndWithoutADot) {
+S3Options ValidS3Options() {
+  return {.bucket = "b", .prefix = "p/q", .region = "eu-west-1", .credentials = {.access_key_id = "id", .secret_access_key = "s"}};
+}
+
+TEST(S3Protocol, TheBucketIsInTheHostNameOnlyAtAwsAndWithoutADot) {
   S3Options options = ValidS3Options();
   EXPECT_EQ(S3BucketUrl(options), "https://b.s3.eu-west-1.amazonaws.com/");
   options.bucket = "b.c";
@@ -49,7 +59,7 @@ TEST(BackupS3, TheBucketIsInTheHostNameOnlyAtAwsAndWithoutADot) {
   EXPECT_EQ(S3BucketUrl(options), "http://127.0.0.1:9000/b.c/");
 }
 
-TEST(BackupS3, InvalidOptionsAreRefused) {
+TEST(S3Protocol, InvalidOptionsAreRefused) {
   EXPECT_TRUE(CheckS3Options(ValidS3Options()).ok());
   const std::pair<std::string S3Options::*, const char*> cases[] = {{&S3Options::bucket, ""},
                                                                     {&S3Options::prefix, "a b"},
@@ -58,26 +68,37 @@ TEST(BackupS3, InvalidOptionsAreRefused) {
                                                                     {&S3Options::endpoint, "http://u@h"},
                                                                     {&S3Options::endpoint, "http://h//"},
                                                                     {&S3Options::endpoint, "http://h/."},
-                                                                    {&S3Options::region, "a/b"},
-                                                                    {&S3Options::secret_access_key, ""},
-                                                                    {&S3Options::session_token, "a\nb"}};
+                                                                    {&S3Options::region, "a/b"}};
   for (const auto& [field, value] : cases) {
     S3Options options = ValidS3Options();
     options.*field = value;
-    EXPECT_EQ(CheckS3Options(options).reason(), "INVALID_ARGUMENT") << value;
+    EXPECT_EQ(CheckS3Options(options).reason(), Reason::kInvalidArgument) << value;
   }
 }
 
-TEST(BackupS3, TheListQueryIsSortedAndEncoded) {
+TEST(S3Credentials, AFileIsReadAsPeopleSaveIt) {
+  for (const char* text : {"AWS_ACCESS_KEY_ID=id\nAWS_SECRET_ACCESS_KEY=a/b=",
+                           "\xEF\xBB\xBF"
+                           "export AWS_ACCESS_KEY_ID=\"id\"\r\nAWS_SECRET_ACCESS_KEY='a/b='\r\n",
+                           "[default]\naws_access_key_id = id\naws_secret_access_key = a/b=\n[other]\naws_access_key_id = x\n"}) {
+    const Result<Credentials> credentials = ParseCredentials(text);
+    ASSERT_TRUE(credentials.ok()) << text;
+    EXPECT_EQ(credentials->access_key_id + " " + credentials->secret_access_key, "id a/b=");
+  }
+  EXPECT_THAT(ParseCredentials("AWS_ACCESS_KEY_ID=id").status().ToString(), testing::HasSubstr("AWS_SECRET_ACCESS_KEY"));
+  EXPECT_THAT(ParseCredentials(std::string_view("A\0W\0", 4)).status().ToString(), testing::HasSubstr("UTF-16"));
+  EXPECT_FALSE(CheckCredentials({.access_key_id = "id", .secret_access_key = "s", .session_token = "a\nb"}).ok());
+}
+
+TEST(S3Protocol, TheListQueryIsSortedAndEncoded) {
   EXPECT_EQ(S3ListQuery("p/data/", "1+a/b="), "?continuation-token=1%2Ba%2Fb%3D&list-type=2&prefix=p%2Fdata%2F");
 }
 
 // The request, the credentials and the signature are those of the example "Get Bucket (List Objects)" in S3's API reference.
-TEST(BackupS3, TheSignatureIsThatOfTheApiReference) {
-  const S3Options options{
-      .region = "us-east-1", .access_key_id = "AKIAIOSFODNN7EXAMPLE", .secret_access_key = "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY"};
+TEST(S3Protocol, TheSignatureIsThatOfTheApiReference) {
+  const Credentials credentials{.access_key_id = "AKIAIOSFODNN7EXAMPLE", .secret_access_key = "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY"};
   const S3Message list{.method = "GET", .url = "https://examplebucket.s3.amazonaws.com/?max-keys=2&prefix=J", .time_ms = 1'369'353'600'000};
-  EXPECT_THAT(S3SignedHeaders(options, list),
+  EXPECT_THAT(S3SignedHeaders("us-east-1", credentials, list),
               testing::ElementsAre("host: examplebucket.s3.amazonaws.com",
                                    "x-amz-content-sha256: e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855",
                                    "x-amz-date: 20130524T000000Z",
@@ -86,7 +107,7 @@ TEST(BackupS3, TheSignatureIsThatOfTheApiReference) {
                                    "Signature=34b48302e7b5fa45bde8084f4b7868a86f0a534bc59db6670ed5711ef69dc6f7"));
 }
 
-TEST(BackupS3, APageIsParsedAndAnIncompleteOneIsRefused) {
+TEST(S3Protocol, APageIsParsedAndAnIncompleteOneIsRefused) {
   const std::string head =
       "<ListBucketResult xmlns=\"x\"><IsTruncated>true</IsTruncated><Contents><Key>p/a</Key>"
       "<LastModified>1970-01-02T00:00:00.000Z</LastModified><Size>12</Size></Contents>";
@@ -99,12 +120,12 @@ TEST(BackupS3, APageIsParsedAndAnIncompleteOneIsRefused) {
   EXPECT_FALSE(ParseS3Page(head + "</ListBucketResult>").ok());
 }
 
-TEST(BackupS3, OnlyTransientErrorsAreRetried) {
-  EXPECT_EQ(S3ResponseError(503, "<Error><Code>SlowDown</Code></Error>").retry(), client::Retry::kSafe);
-  EXPECT_EQ(S3ResponseError(400, "<Error><Code>RequestTimeout</Code></Error>").retry(), client::Retry::kSafe);
-  EXPECT_EQ(S3ResponseError(403, "<Error><Code>AccessDenied</Code></Error>").retry(), client::Retry::kNever);
+TEST(S3Protocol, OnlyTransientErrorsAreRetried) {
+  EXPECT_EQ(FailureOf(S3ResponseError(503, "<Error><Code>SlowDown</Code></Error>")), Failure::kTransient);
+  EXPECT_EQ(FailureOf(S3ResponseError(400, "<Error><Code>RequestTimeout</Code></Error>")), Failure::kTransient);
+  EXPECT_EQ(FailureOf(S3ResponseError(403, "<Error><Code>AccessDenied</Code></Error>")), Failure::kDenied);
   EXPECT_THAT(S3ResponseError(301, "").ToString(), testing::HasSubstr("AWS_REGION"));
 }
 
 }  // namespace
-}  // namespace flotilla::copy
+}  // namespace flotilla::objects

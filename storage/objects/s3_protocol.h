@@ -5,12 +5,12 @@
 #include <string_view>
 #include <vector>
 
-#include "client/copy/backup/object_store.h"
+#include "storage/objects/stores.h"
 
-namespace flotilla::copy {
+namespace flotilla::objects {
 
 // INVALID_ARGUMENT says what to set, and never shows a secret.
-Error CheckS3Options(const S3Options& options);
+Status CheckS3Options(const S3Options& options);
 
 // Ends with "/". Virtual-hosted style at AWS, unless the bucket's name has a dot, which AWS's certificate does not cover.
 std::string S3BucketUrl(const S3Options& options);
@@ -27,7 +27,7 @@ struct S3Message {
 };
 // The headers that authenticate a request with Signature Version 4, each as "name: value".
 // libcurl can sign too, but 8.14 signs %2B in a query as a space, and the continuation tokens of S3 contain it.
-std::vector<std::string> S3SignedHeaders(const S3Options& options, const S3Message& message);
+std::vector<std::string> S3SignedHeaders(const std::string& region, const Credentials& credentials, const S3Message& message);
 
 struct S3Page {
   std::vector<ObjectInfo> objects;  // named by their whole keys
@@ -36,7 +36,7 @@ struct S3Page {
 // An incomplete listing is an error, because prune deletes what no listed manifest needs.
 Result<S3Page> ParseS3Page(std::string_view xml);
 
-// The error of a response whose status is not 2xx. Retry::kSafe if it is transient.
-Error S3ResponseError(long status, std::string_view xml);
+// The error of a response whose status is not 2xx. A StoreError.
+Status S3ResponseError(long status, std::string_view xml);
 
-}  // namespace flotilla::copy
+}  // namespace flotilla::objects

@@ -1,4 +1,4 @@
-#include "client/copy/backup/s3_protocol.h"
+#include "storage/objects/s3_protocol.h"
 
 #include <algorithm>
 #include <array>
@@ -7,13 +7,11 @@
 #include <optional>
 #include <utility>
 
-#include "client/copy/backup/errors.h"
-#include "client/copy/backup/format.h"
 #include "storage/base/base64.h"
 #include "storage/base/text.h"
 #include "storage/tls/digests.h"
 
-namespace flotilla::copy {
+namespace flotilla::objects {
 namespace {
 
 constexpr std::string_view kUrlUnreserved = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-._~";
@@ -108,33 +106,29 @@ bool IsS3Endpoint(std::string_view url) {
 
 }  // namespace
 
-Error CheckS3Options(const S3Options& options) {
+Status CheckS3Options(const S3Options& options) {
   if (options.bucket.empty() || options.bucket.front() == '.' || !IsUrlUnreserved(options.bucket)) {
-    return InvalidBackupArgument("'" + options.bucket + "' is not a bucket name; write s3://BUCKET/PREFIX");
+    return Status(Reason::kInvalidArgument, "'" + options.bucket + "' is not a bucket name; write s3://BUCKET/PREFIX");
   }
   const std::string path = "/" + S3KeyPrefix(options);
   const auto has = [&path](const char* part) { return path.find(part) != std::string::npos; };
   if (has("//") || has("/./") || has("/../")) {
-    return InvalidBackupArgument("the prefix '" + options.prefix + "' has an empty part, '.' or '..'; write s3://BUCKET/FOLDER/FOLDER");
+    return Status(Reason::kInvalidArgument,
+                  "the prefix '" + options.prefix + "' has an empty part, '.' or '..'; write s3://BUCKET/FOLDER/FOLDER");
   }
   if (!IsUrlUnreserved(path, "/")) {
-    return InvalidBackupArgument("the prefix '" + options.prefix + "' is not supported; use letters, digits, '-', '.', '_', '~' and '/'");
+    return Status(Reason::kInvalidArgument,
+                  "the prefix '" + options.prefix + "' is not supported; use letters, digits, '-', '.', '_', '~' and '/'");
   }
   if (!options.endpoint.empty() && !IsS3Endpoint(options.endpoint)) {
-    return InvalidBackupArgument(
+    return Status(
+        Reason::kInvalidArgument,
         "the S3 endpoint must begin with https:// or http://, as in https://HOST:PORT, and have no credentials, query, '//' or '/.'");
   }
   if (options.region.empty() || !IsUrlUnreserved(options.region)) {
-    return InvalidBackupArgument("'" + options.region + "' is not a region; set AWS_REGION");
+    return Status(Reason::kInvalidArgument, "'" + options.region + "' is not a region; set AWS_REGION");
   }
-  if (options.access_key_id.empty() || options.secret_access_key.empty()) {
-    return InvalidBackupArgument("S3 needs credentials; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY");
-  }
-  const std::string in_headers = options.access_key_id + options.session_token;
-  if (std::any_of(in_headers.begin(), in_headers.end(), [](char c) { return c <= ' ' || c > '~'; })) {
-    return InvalidBackupArgument("AWS_ACCESS_KEY_ID or AWS_SESSION_TOKEN has a space, a line break or another invalid character");
-  }
-  return {};
+  return options.credentials_file.empty() ? CheckCredentials(options.credentials) : Status();
 }
 
 std::string S3BucketUrl(const S3Options& options) {
@@ -153,7 +147,7 @@ std::string S3ListQuery(const std::string& key_prefix, const std::string& contin
   return "?" + token + "list-type=2&prefix=" + S3PercentEncode(key_prefix);
 }
 
-std::vector<std::string> S3SignedHeaders(const S3Options& options, const S3Message& message) {
+std::vector<std::string> S3SignedHeaders(const std::string& region, const Credentials& credentials, const S3Message& message) {
   const std::string url(message.url.substr(message.url.find("://") + 3));
   const size_t path = url.find('/');
   const size_t query = std::min(url.find('?'), url.size());
@@ -166,7 +160,7 @@ std::vector<std::string> S3SignedHeaders(const S3Options& options, const S3Messa
       {"host", url.substr(0, path)}, {"x-amz-content-sha256", body_hash}, {"x-amz-date", time}};
   // A bucket with Object Lock requires a checksum.
   if (message.method == "PUT") fields.emplace(fields.begin() + 1, "x-amz-checksum-sha256", ToBase64(body_digest));
-  if (!options.session_token.empty()) fields.emplace_back("x-amz-security-token", options.session_token);
+  if (!credentials.session_token.empty()) fields.emplace_back("x-amz-security-token", credentials.session_token);
 
   std::vector<std::string> headers;
   std::string names;
@@ -180,20 +174,19 @@ std::vector<std::string> S3SignedHeaders(const S3Options& options, const S3Messa
   canonical += "\n" + names + "\n" + body_hash;
 
   const std::string day = time.substr(0, 8);
-  const std::string scope = day + "/" + options.region + "/s3/aws4_request";
+  const std::string scope = day + "/" + region + "/s3/aws4_request";
   const std::string text = "AWS4-HMAC-SHA256\n" + time + "\n" + scope + "\n" + ToHex(tls::Sha256(canonical));
-  std::string signature = "AWS4" + options.secret_access_key;
-  for (const std::string_view part : std::array<std::string_view, 5>{day, options.region, "s3", "aws4_request", text}) {
+  std::string signature = "AWS4" + credentials.secret_access_key;
+  for (const std::string_view part : std::array<std::string_view, 5>{day, region, "s3", "aws4_request", text}) {
     signature = tls::HmacSha256(signature, part);
   }
-  headers.push_back("authorization: AWS4-HMAC-SHA256 Credential=" + options.access_key_id + "/" + scope + ", SignedHeaders=" + names +
+  headers.push_back("authorization: AWS4-HMAC-SHA256 Credential=" + credentials.access_key_id + "/" + scope + ", SignedHeaders=" + names +
                     ", Signature=" + ToHex(signature));
   return headers;
 }
 
 Result<S3Page> ParseS3Page(std::string_view xml) {
-  const Error invalid = BackupError(client::ErrorCode::kUnavailable, "STORE_FAILED",
-                                    "the response is not a complete ListObjectsV2 result; check the S3 endpoint");
+  const Status invalid = StoreError(Failure::kUnavailable, "the response is not a complete ListObjectsV2 result; check the S3 endpoint");
   if (xml.find("</ListBucketResult>") == std::string_view::npos) return invalid;
   S3Page page;
   if (XmlText(xml, "IsTruncated") == "true") {
@@ -208,24 +201,23 @@ Result<S3Page> ParseS3Page(std::string_view xml) {
   return page;
 }
 
-Error S3ResponseError(long status, std::string_view xml) {
-  using client::ErrorCode;
+Status S3ResponseError(long status, std::string_view xml) {
   const std::string code = XmlText(xml, "Code");
   std::string said = (code + " " + XmlText(xml, "Message")).substr(0, kS3MessageBytesMax);
   std::erase_if(said, [](char c) { return c < ' ' || c > '~'; });
   const std::string message = "HTTP " + std::to_string(status) + (code.empty() ? "" : " " + said);
   if ((status >= 500 && status != 501) || status == 408 || status == 429 || code == "RequestTimeout" || code == "SlowDown" ||
       code == "OperationAborted") {
-    return Error(ErrorCode::kUnavailable, "STORE_FAILED", client::Retry::kSafe, message);
+    return StoreError(Failure::kTransient, message);
   }
-  if (status == 404) return BackupError(ErrorCode::kNotFound, "STORE_FAILED", message);
+  if (status == 404) return StoreError(Failure::kNotFound, message);
   if (status / 100 == 3 || code == "AuthorizationHeaderMalformed") {
-    return BackupError(ErrorCode::kFailedPrecondition, "STORE_FAILED", message + "; check AWS_REGION and the S3 endpoint");
+    return StoreError(Failure::kMisconfigured, message + "; check AWS_REGION and the S3 endpoint");
   }
   if (status == 401 || status == 403) {
-    return BackupError(ErrorCode::kPermissionDenied, "STORE_FAILED", message + "; check the AWS credentials and the bucket's policy");
+    return StoreError(Failure::kDenied, message + "; check the AWS credentials and the bucket's policy");
   }
-  return BackupError(ErrorCode::kUnknown, "STORE_FAILED", message);
+  return StoreError(Failure::kRejected, message);
 }
 
-}  // namespace flotilla::copy
+}  // namespace flotilla::objects

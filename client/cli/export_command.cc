@@ -1,0 +1,212 @@
+// `export`: writes records to a file, as JSON lines or Parquet.
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <filesystem>
+#include <memory>
+#include <system_error>
+
+#include "client/cli/commands.h"
+#include "client/cli/copy_options.h"
+#include "client/cli/exit_codes.h"
+#include "client/cli/files.h"
+#include "client/cli/tier_place.h"
+#include "client/copy/backup/errors.h"
+#include "client/copy/clusters.h"
+#include "client/copy/export/export.h"
+#include "client/copy/export/parquet_writer.h"
+#include "client/text/record_text.h"
+#include "client/text/text.h"
+
+namespace flotilla::cli {
+namespace {
+
+enum class ExportFormat : uint8_t { kByName, kJsonLines, kParquet };
+
+struct ExportArguments {
+  std::vector<std::string> topics;
+  std::string to = "-";
+  ExportFormat format = ExportFormat::kByName;
+  std::string since;
+  std::string until;
+  TierPlace from;
+
+  bool parquet() const { return format == ExportFormat::kByName ? LowerCase(to).ends_with(".parquet") : format == ExportFormat::kParquet; }
+};
+
+// A file that gets its name only when it is complete.
+class ExportFile {
+ public:
+  ExportFile(std::string path, mode_t mode)
+      : path_(std::move(path)),
+        partial_(path_ + ".partial-" + std::to_string(::getpid())),
+        descriptor_(::open(partial_.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode)),
+        open_error_(descriptor_ < 0 ? errno : 0) {}
+  ~ExportFile() {
+    buffer_.reset();
+    if (descriptor_ >= 0) ::close(descriptor_), ::unlink(partial_.c_str());
+  }
+  ExportFile(const ExportFile&) = delete;
+  ExportFile& operator=(const ExportFile&) = delete;
+
+  std::ostream& out() { return out_; }
+  client::Error error() const { return ErrorOf(open_error_ != 0 ? open_error_ : buffer_->error()); }
+  client::Error Finish() {
+    if (!out_.flush()) return error();
+    return ErrorOf(::fsync(descriptor_) == 0 && ::rename(partial_.c_str(), path_.c_str()) == 0 ? 0 : errno);
+  }
+
+ private:
+  client::Error ErrorOf(int number) const {
+    if (number == 0) return {};
+    return copy::BackupError(client::ErrorCode::kUnknown, "WRITE_FAILED",
+                             "cannot write " + path_ + ": " + std::generic_category().message(number));
+  }
+
+  const std::string path_;
+  const std::string partial_;
+  const int descriptor_;
+  const int open_error_;
+  std::optional<OutputFile> buffer_{std::in_place, descriptor_};
+  std::ostream out_{&*buffer_};
+};
+
+std::vector<copy::ParquetColumn> ExportColumns() {
+  using Type = copy::ParquetType;
+  return {{.name = "topic", .type = Type::kText},
+          {.name = "partition", .type = Type::kInt32},
+          {.name = "offset", .type = Type::kInt64},
+          {.name = "timestamp", .type = Type::kTimestampMillis},
+          {.name = "key", .type = Type::kBytes, .optional = true},
+          {.name = "value", .type = Type::kBytes, .optional = true},
+          {.name = "headers", .type = Type::kText, .optional = true}};
+}
+
+void AddExportRow(copy::ParquetWriter& file, const std::string& topic, int32_t partition, const client::RecordCursor& record) {
+  file.AddBytes(topic);
+  file.AddNumber(partition);
+  file.AddNumber(record.offset());
+  file.AddNumber(record.timestamp_ms());
+  file.AddBytes(record.key());
+  file.AddBytes(record.value());
+  const std::string headers = record.headers_count() == 0 ? "" : HeadersJson(record);
+  file.AddBytes(headers.empty() ? std::nullopt : std::optional<std::string_view>(headers));
+}
+
+client::Result<copy::ExportOptions> ExportOptionsOf(Session& session, const ExportArguments& arguments) {
+  const int64_t now_ms = SystemClock().WallMillis();
+  copy::ExportOptions options{.limits = {.wait = session.timeout(), .wait_option = "--timeout"}};
+  if (!arguments.since.empty()) options.since_ms = ParseTime(arguments.since, now_ms);
+  if (!arguments.until.empty()) options.until_ms = ParseTime(arguments.until, now_ms).value_or(0);
+  for (const std::string& time : {arguments.since, arguments.until}) {
+    if (LacksTimeZone(time)) session.Say("warning: '" + time + "' has no time zone and is read as UTC");
+  }
+  if (options.since_ms >= options.until_ms) return copy::InvalidBackupArgument("--since must be before --until");
+  return options;
+}
+
+// Returns the number of records. `file` is null for the standard output.
+client::Result<int64_t> WriteExport(Session& session, copy::Source& source, const ExportArguments& arguments, ExportFile* file) {
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const copy::ExportOptions options, ExportOptionsOf(session, arguments));
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::vector<copy::SourceTopic> topics, source.ListTopics(arguments.topics));
+  if (client::Error error = CheckTopicsFound(arguments.topics, topics); !error.ok()) return error;
+  std::ostream& out = file != nullptr ? file->out() : session.out();
+  std::optional<copy::ParquetWriter> parquet;
+  if (arguments.parquet()) parquet.emplace(out, ExportColumns());
+  const copy::RecordWriter write = [&](const std::string& topic, int32_t partition, const client::RecordCursor& record) {
+    if (parquet) AddExportRow(*parquet, topic, partition, record);
+    else out << RecordJson(topic, partition, record) << '\n';
+    if (out) return client::Error();
+    return file != nullptr ? file->error() : copy::BackupError(client::ErrorCode::kUnknown, "WRITE_FAILED", "the output was lost");
+  };
+  client::Result<int64_t> records = copy::ExportRecords(source, topics, options, write, SystemClock(), CopyDisplay(session).observer());
+  if (!records.ok()) return records;
+  if (parquet) parquet->Finish();
+  if (client::Error error = file != nullptr ? file->Finish() : client::Error(); !error.ok()) return error;
+  return records;
+}
+
+// Empty: there is none.
+std::string ExportTargetProblem(const ExportArguments& arguments, const std::filesystem::file_status& existing) {
+  if (arguments.to.find("://") != std::string::npos) return "is a URL; write a local file, and upload that";
+  if (exists(existing) && !is_regular_file(existing)) return "is not a regular file; name a file, or -";
+  const std::string suffix = LowerCase(std::filesystem::path(arguments.to).extension());
+  constexpr std::array kOtherFormats = {".avro", ".bz2", ".csv", ".gz", ".orc", ".tsv", ".xlsx", ".xz", ".zip", ".zst"};
+  const bool misleads = arguments.format == ExportFormat::kByName && std::ranges::find(kOtherFormats, suffix) != kOtherFormats.end();
+  return misleads ? "names a format that export does not write; use .jsonl or .parquet, or --format" : "";
+}
+
+int ExportFrom(Session& session, copy::Source& source, const ExportArguments& arguments) {
+  std::optional<ExportFile> file;
+  if (arguments.to != "-") {
+    std::error_code ignored;
+    const std::filesystem::file_status existing = std::filesystem::status(arguments.to, ignored);
+    const std::string problem = ExportTargetProblem(arguments, existing);
+    if (!problem.empty()) return session.FailUsage("--to " + arguments.to + " " + problem);
+    if (!exists(existing)) file.emplace(arguments.to, 0666);
+    else if (!session.Confirm("replaces the file " + arguments.to, "replace")) return kExitUsage;
+    else file.emplace(std::filesystem::canonical(arguments.to, ignored), static_cast<mode_t>(existing.permissions()));
+    if (!file->error().ok()) return session.Fail(file->error());
+  }
+  const client::Result<int64_t> records = WriteExport(session, source, arguments, file ? &*file : nullptr);
+  if (!file && session.output_lost()) return kExitOk;  // Session::End reports it
+  if (!records.ok()) return FailCopy(session, records.error());
+  if (file && session.json()) session.out() << "{\"records\":" << *records << "}\n";
+  if (!session.json()) session.Say("exported " + CountText(*records, "record") + (file ? " to " + arguments.to : ""));
+  return kExitOk;
+}
+
+int RunExport(Session& session, const ExportArguments& arguments) {
+  if (arguments.from.store.place.empty()) {
+    if (arguments.topics.empty()) return session.FailUsage("name the topics to export, or an object store with --from");
+    if (!arguments.from.cluster_id.empty() || !arguments.from.store.s3_endpoint.empty()) {
+      return session.FailUsage("--cluster-id and --s3-endpoint need --from");
+    }
+    return ExportFrom(session, *copy::NewFlotillaSource(session.client()), arguments);
+  }
+  const auto tier = OpenedTier::Open(session, arguments.from, {.for_restore = true});
+  const auto catalog = tier.ok() ? (*tier)->source().Catalog() : tier.error();
+  if (!catalog.ok()) return FailCopy(session, catalog.error());
+  const int code = ExportFrom(session, (*tier)->source(), arguments);
+  const client::Error damage = TierDamageError("the export may be incomplete", (*catalog)->Damage(arguments.topics));
+  if (code != kExitOk || damage.ok()) return code;
+  session.Fail(damage);
+  return kExitPartial;
+}
+
+}  // namespace
+
+void AddExportCommand(Command app, Session& session) {
+  auto arguments = std::make_shared<ExportArguments>();
+  const Command command = app.AddCommand("export", "Write the records of topics to a file, as JSON lines or Parquet");
+  command.AddOption("TOPIC", arguments->topics, "Topics, or patterns such as 'orders*'; default: with --from, all")
+      .CommaSeparated()
+      .Repeatable();
+  command.AddOption("--to", arguments->to, "The file to write, or - for the standard output; replacing a file needs a confirmation")
+      .ValueName("FILE");
+  command.AddChoice("--format", arguments->format,
+                    {{.name = "auto", .value = static_cast<int>(ExportFormat::kByName)},
+                     {.name = "jsonl", .value = static_cast<int>(ExportFormat::kJsonLines)},
+                     {.name = "parquet", .value = static_cast<int>(ExportFormat::kParquet)}},
+                    "auto is Parquet for a file named *.parquet, and else JSON lines");
+  const auto check_time = [](const std::string& text) { return ParseTime(text, SystemClock().WallMillis()) ? "" : WrongTime(text); };
+  command
+      .AddOption("--since", arguments->since,
+                 "Only records with this timestamp or a later one: 2026-01-31T12:00:00Z, Unix milliseconds, or -10m; default: all")
+      .ValueName("TIME")
+      .Check(check_time);
+  command.AddOption("--until", arguments->until, "Only records with an earlier timestamp; default: all")
+      .ValueName("TIME")
+      .Check(check_time);
+  command
+      .AddOption("--from", arguments->from.store.place,
+                 "Read tiered topics from their object store: a directory, or s3://BUCKET/PREFIX; default: read from the cluster")
+      .ValueName("PLACE");
+  AddTierPlaceOptions(command, arguments->from);
+  command.OnParsed([&session, arguments] { session.action = [&session, arguments] { return RunExport(session, *arguments); }; });
+}
+
+}  // namespace flotilla::cli

@@ -1,0 +1,222 @@
+// `tier list|verify|restore|claim`.
+#include <algorithm>
+#include <memory>
+#include <nlohmann/json.hpp>
+
+#include "client/cli/commands.h"
+#include "client/cli/copy_options.h"
+#include "client/cli/exit_codes.h"
+#include "client/cli/mirror_host.h"
+#include "client/cli/mirror_text.h"
+#include "client/cli/table.h"
+#include "client/cli/tier_place.h"
+#include "client/copy/mirror/promote.h"
+#include "client/copy/patterns.h"
+#include "client/copy/tier/tier_verify.h"
+#include "client/text/text.h"
+#include "flotilla/v1/cluster.pb.h"
+
+namespace flotilla::cli {
+namespace {
+
+struct TierArguments {
+  TierPlace place;
+  std::vector<std::string> topics;
+  int32_t replicas = 0;
+};
+
+// Lists the store, and checks that it has the topics.
+client::Result<std::shared_ptr<const copy::TierCatalog>> ReadTierCatalog(OpenedTier& tier, const TierArguments& arguments) {
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto catalog, tier.source().Catalog());
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto topics, tier.source().ListTopics(arguments.topics));
+  const client::Error missing = CheckTopicsFound(arguments.topics, topics);
+  if (missing.ok()) return catalog;
+  return catalog->unreadable.empty() ? missing.Prefixed("in the store, which `flotilla tier list` shows")
+                                     : TierDamageError("the store is damaged", catalog->unreadable);
+}
+
+nlohmann::ordered_json StoredLogJson(const std::string& topic, size_t partition, const copy::StoredLog& log) {
+  uint64_t bytes = 0;
+  for (const copy::LogPiece& piece : log.pieces) bytes += piece.object.size_bytes;
+  std::vector<std::string> unused;
+  unused.reserve(log.unused.size());
+  for (const copy::StoredObject& object : log.unused) unused.push_back(log.folder + tier::FileName(object.id));
+  return {{"topic", topic},
+          {"partition", partition},
+          {"start_offset", log.start.value()},
+          {"end_offset", log.end.value()},
+          {"objects", log.pieces.size()},
+          {"size_bytes", bytes},
+          {"unused_objects", unused}};
+}
+
+int ReportTierCatalog(Session& session, const copy::TierCatalog& catalog, const TierArguments& arguments,
+                      const std::vector<std::string>& damage) {
+  nlohmann::ordered_json partitions = nlohmann::ordered_json::array();
+  Table table({"TOPIC", "PARTITION", "START", "END", "OBJECTS", "SIZE", "UNUSED"});
+  for (const auto& [name, topic] : catalog.topics) {
+    for (size_t i = 0; i < topic.partitions.size() && copy::MatchesAny(arguments.topics, name); ++i) {
+      const copy::StoredLog& log = topic.partitions[i];
+      partitions.push_back(StoredLogJson(name, i, log));
+      table.Add({Excerpt(name, name.size()), std::to_string(i), std::to_string(log.start.value()), std::to_string(log.end.value()),
+                 std::to_string(log.pieces.size()), ByteText(partitions.back()["size_bytes"].get<int64_t>()),
+                 std::to_string(log.unused.size())});
+    }
+  }
+  if (session.json()) {
+    const nlohmann::ordered_json all = {{"cluster_id", catalog.cluster_id}, {"partitions", partitions}, {"damage", damage}};
+    session.out() << all.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) << '\n';
+  } else {
+    session.Say("cluster " + Excerpt(catalog.cluster_id));
+    table.Print(session.out());
+  }
+  return damage.empty() ? kExitOk : session.Fail(TierDamageError("the store is damaged", damage));
+}
+
+int RunTierList(Session& session, const TierArguments& arguments) {
+  const auto tier = OpenedTier::Open(session, arguments.place, {.for_restore = true});
+  const auto catalog = tier.ok() ? ReadTierCatalog(**tier, arguments) : tier.error();
+  if (!catalog.ok()) return FailCopy(session, catalog.error());
+  return ReportTierCatalog(session, **catalog, arguments, (*catalog)->Damage(arguments.topics));
+}
+
+int RunTierVerify(Session& session, const TierArguments& arguments) {
+  const auto tier = OpenedTier::Open(session, arguments.place, {.for_restore = true});
+  const auto catalog = tier.ok() ? ReadTierCatalog(**tier, arguments) : tier.error();
+  if (!catalog.ok()) return FailCopy(session, catalog.error());
+  const auto damage = copy::VerifyTier((*tier)->store(), **catalog, arguments.topics, CopyDisplay(session).observer());
+  if (!damage.ok()) return FailCopy(session, damage.error());
+  const int code = ReportTierCatalog(session, **catalog, arguments, *damage);
+  if (code == kExitOk && !session.json()) session.Say("all records are readable");
+  return code;
+}
+
+// Returns the names of the topics to restore.
+client::Result<std::vector<std::string>> CheckTierRestore(const copy::Link& link, const TierArguments& arguments) {
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const copy::TopicPairs listed, copy::ListTopicPairs(link, arguments.topics));
+  std::vector<std::string> names;
+  std::vector<std::string> conflicts;
+  for (const copy::TopicPair& pair : listed.pairs) {
+    const copy::TopicAction action = copy::DecideTopic(pair);
+    const bool foreign = action == copy::TopicAction::kConflict || action == copy::TopicAction::kRecreated;
+    (foreign ? conflicts : names).push_back(pair.source.key.name);
+  }
+  if (conflicts.empty()) return names;
+  return client::Error(
+      client::ErrorCode::kAlreadyExists, "RESTORE_CONFLICT", client::Retry::kNever,
+      "nothing was restored, because these topics exist: " + JoinText(conflicts, ", ") + "; select others with --topics, or delete them");
+}
+
+client::Error CopyFromTier(Session& session, const copy::Link& link, const std::vector<std::string>& names, int32_t replicas) {
+  copy::Mirror mirror(link, {.topics = names, .replication_factor = replicas});
+  return mirror.CatchUp(session.timeout(), MirrorProgressBar(session));
+}
+
+void SayWhatRestoreLeftOff(Session& session, const copy::StoredTopic& topic) {
+  for (const char* name : {"retention_ms", "retention_bytes"}) {
+    const auto limit = topic.description.settings.find(name);
+    if (limit == topic.description.settings.end() || limit->second == "-1") continue;
+    session.Say("retention is off, because it could delete restored records; turn it on with: flotilla topic alter " +
+                topic.description.name + " --set " + name + "=" + Excerpt(limit->second));
+  }
+}
+
+// A mirror from the store, and then a promotion. All progress is in the cluster, so running it again resumes it.
+int RunTierRestore(Session& session, const TierArguments& arguments) {
+  copy::Site destination(session.client_options());
+  const client::Result<std::string> own_id = destination.sink().ClusterId();
+  if (!own_id.ok()) return session.Fail(own_id.error());
+  const auto tier = OpenedTier::Open(session, arguments.place, {.cluster = {.excluded = *own_id}, .for_restore = true});
+  const auto catalog = tier.ok() ? ReadTierCatalog(**tier, arguments) : tier.error();
+  if (!catalog.ok()) return FailCopy(session, catalog.error());
+  if ((*catalog)->cluster_id == *own_id) return session.FailUsage("these records are this cluster's own; restore into a new cluster");
+  const SystemClock clock;
+  copy::MirrorHost host = MirrorHostOf(session, clock, /*timestamps=*/false);
+  // The mirror takes a lost object for a trim. The end of the restore reports it correctly.
+  host.log = [log = host.log](const std::string& line) {
+    if (!line.starts_with("hole ")) log(line);
+  };
+  const copy::Link link{.source = (*tier)->source(), .source_site = nullptr, .sink_site = destination, .host = host};
+  const client::Result<std::vector<std::string>> names = CheckTierRestore(link, arguments);
+  if (!names.ok()) return session.Fail(names.error());
+  if (const client::Error error = CopyFromTier(session, link, *names, arguments.replicas); !error.ok()) return FailMirror(session, error);
+  const auto confirmed = [](const std::string&) { return client::Error(); };
+  const auto promoted = copy::PromoteWithoutSource(
+      destination, {.topics = *names, .groups = {}, .transactions = {}, .confirm = confirmed, .observe = {}}, host);
+  if (!promoted.ok()) return FailMirror(session, promoted.error());
+  session.EndProgress();
+  const std::vector<std::string> lost = (*catalog)->Damage(arguments.topics);
+  if (lost.empty() || session.json()) PrintCopies(session, *promoted);
+  for (const std::string& name : *names) SayWhatRestoreLeftOff(session, (*catalog)->topics.at(name));
+  const client::Error damage = TierDamageError("all else is restored and writable, but the store has lost records", lost);
+  if (damage.ok()) return kExitOk;
+  session.Fail(damage);
+  return kExitPartial;
+}
+
+// An empty store is more likely a lost mount than the right place.
+client::Error CheckStoreIsNotEmpty(Session& session) {
+  v1::GetHealthResponse health;
+  if (client::Error error = session.Call(v1::GetHealthRequest(), &health); !error.ok()) return error;
+  const auto empty = std::ranges::find(health.problems(), "TIER_STORE_EMPTY", &v1::HealthProblem::kind);
+  if (empty == health.problems().end()) return {};
+  return client::Error(client::ErrorCode::kFailedPrecondition, "TIER_STORE_EMPTY", client::Retry::kNever,
+                       empty->message() + "; if the evicted records are lost for good, add --empty");
+}
+
+int RunTierClaim(Session& session, bool may_be_empty) {
+  if (const client::Error error = may_be_empty ? client::Error() : CheckStoreIsNotEmpty(session); !error.ok()) return session.Fail(error);
+  if (!session.Confirm("makes this cluster write to the store at its tier.location, and locks out a clone that uses it now", "claim")) {
+    return kExitUsage;
+  }
+  const std::string now = std::to_string(SystemClock().WallMillis());
+  v1::UpdateConfigRequest claim;
+  claim.mutable_resource()->set_cluster(true);
+  (*claim.mutable_set_values())["tier_claim"] = now;
+  v1::UpdateConfigResponse claimed;
+  if (const client::Error error = session.Call(claim, &claimed); !error.ok()) return session.Fail(error);
+  // The cluster accepts a tiered topic once every live node has read the marker. The call is retried until then.
+  v1::CreateTopicRequest probe;
+  probe.mutable_topic()->set_name("claim-" + now);
+  probe.set_partition_count(1);
+  probe.set_replication_factor(1);
+  (*probe.mutable_config())["tiering"] = "on";
+  (*probe.mutable_config())["cleanup"] = "delete";
+  probe.set_validate_only(true);
+  v1::CreateTopicResponse accepted;
+  if (const client::Error error = session.Call(probe, &accepted); !error.ok()) return session.Fail(error);
+  if (session.json()) session.PrintJson(claimed);
+  else session.Say("every live node can use the store");
+  return kExitOk;
+}
+
+// The result lives as long as the command.
+TierArguments& BindTierCommand(Command command, Session& session, int (*run)(Session&, const TierArguments&)) {
+  auto arguments = std::make_shared<TierArguments>();
+  command.AddOption("PLACE", arguments->place.store.place, "The tier.location of the nodes: a directory, or s3://BUCKET/PREFIX").Required();
+  AddTierPlaceOptions(command, arguments->place);
+  command.AddOption("--topics", arguments->topics, "Only the topics that match, such as 'orders*'; repeatable; default: all topics")
+      .ValueName("PATTERN")
+      .CommaSeparated()
+      .RepeatableWithOneArgument();
+  command.OnParsed([&session, run, arguments] { session.action = [&session, run, arguments] { return run(session, *arguments); }; });
+  return *arguments;
+}
+
+}  // namespace
+
+void AddTierCommands(Command app, Session& session) {
+  const Command parent = app.AddCommand("tier", "Check the object store of tiered topics, and restore from it").RequireSubcommand();
+  BindTierCommand(parent.AddCommand("list", "Show the topics and offsets that the store has; needs no cluster"), session, RunTierList);
+  BindTierCommand(parent.AddCommand("verify", "Read all records, and name damaged and missing objects; needs no cluster"), session,
+                  RunTierVerify);
+  const Command restore = parent.AddCommand("restore", "Rebuild the topics of a lost cluster with their offsets; can be resumed");
+  restore.AddOption("-r,--replicas", BindTierCommand(restore, session, RunTierRestore).replicas,
+                    "Replication factor: 1, 3 or 5; default: the cluster's default");
+  const Command claim = parent.AddCommand("claim", "Write this cluster's marker to its store, if it is missing or a clone's");
+  const auto may_be_empty = std::make_shared<bool>(false);
+  claim.AddFlag("--empty", *may_be_empty, "Also claim a store without the cluster's objects; evicted records stay unreadable");
+  claim.OnParsed([&session, may_be_empty] { session.action = [&session, may_be_empty] { return RunTierClaim(session, *may_be_empty); }; });
+}
+
+}  // namespace flotilla::cli

@@ -1,0 +1,57 @@
+#include "client/cli/tier_place.h"
+
+#include <utility>
+
+#include "client/copy/backup/errors.h"
+#include "client/copy/patterns.h"
+#include "client/text/text.h"
+
+namespace flotilla::cli {
+namespace {
+
+constexpr size_t kTierDamageShownMax = 20;
+
+}  // namespace
+
+bool NamesStore(const std::string& from) {
+  return from.starts_with("s3://") || from.starts_with('/') || from.starts_with("./") || from.starts_with("../");
+}
+
+void AddTierPlaceOptions(Command command, TierPlace& place) {
+  command.AddOption("--s3-endpoint", place.store.s3_endpoint, "URL of an S3-compatible store; default: AWS_ENDPOINT_URL, or AWS")
+      .ValueName("URL");
+  command.AddOption("--cluster-id", place.cluster_id, "The cluster that wrote the records; default: the only one in the store")
+      .ValueName("ID");
+}
+
+client::Result<std::unique_ptr<OpenedTier>> OpenedTier::Open(const Session& session, const TierPlace& place,
+                                                             copy::TierSourceOptions options) {
+  options.cluster.cluster_id = LowerCase(TrimSpace(place.cluster_id));
+  if (options.cluster.cluster_id.find_first_not_of("0123456789abcdef-") != std::string::npos) {
+    return copy::InvalidBackupArgument("--cluster-id '" + Excerpt(place.cluster_id) + "' is not an id; it names a top folder of the store");
+  }
+  auto opened = std::make_unique<OpenedTier>();
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(opened->store_, OpenBackupPlace(place.store, session, opened->clock_));
+  opened->source_ = std::make_unique<copy::TierSource>(opened->store(), opened->clock_, options);
+  return opened;
+}
+
+client::Error CheckTopicsFound(const std::vector<std::string>& patterns, const std::vector<copy::SourceTopic>& topics) {
+  std::vector<std::string> names;
+  names.reserve(topics.size());
+  for (const copy::SourceTopic& topic : topics) names.push_back(topic.key.name);
+  const std::string pattern = copy::FirstPatternWithoutMatch(patterns, names);
+  if (pattern.empty() && !names.empty()) return {};
+  return copy::BackupError(client::ErrorCode::kNotFound, client::reasons::kTopicNotFound,
+                           pattern.empty() ? "there is no topic" : "no topic matches '" + Excerpt(pattern) + "'");
+}
+
+client::Error TierDamageError(const std::string& summary, const std::vector<std::string>& damage) {
+  if (damage.empty()) return {};
+  std::string message = summary + ":";
+  for (size_t i = 0; i < std::min(damage.size(), kTierDamageShownMax); ++i) message += "\n  " + damage[i];
+  if (damage.size() > kTierDamageShownMax) message += "\n  and " + std::to_string(damage.size() - kTierDamageShownMax) + " more";
+  return copy::BackupError(client::ErrorCode::kDataLoss, "OBJECT_DAMAGED", message);
+}
+
+}  // namespace flotilla::cli

@@ -1,0 +1,205 @@
+#include "client/copy/tier/tier_source.h"
+
+#include <algorithm>
+#include <optional>
+#include <thread>
+#include <utility>
+
+#include "client/copy/backup/errors.h"
+#include "client/copy/backup/object_store.h"
+#include "client/copy/patterns.h"
+
+namespace flotilla::copy {
+namespace {
+
+constexpr uint64_t kPieceReadBytes = uint64_t{8} << 20;
+// Listings cost money and time, so they take at most a twentieth of the time.
+constexpr Duration kStoreListingPauseMin = std::chrono::seconds(2);
+constexpr int kStoreListingPauseFactor = 20;
+constexpr Duration kStoreReadRetryAfter = std::chrono::seconds(1);
+
+int64_t SignedOffset(Offset offset) { return static_cast<int64_t>(offset.value()); }
+
+// The footer's decoder has verified the header.
+Batch BatchOfEntry(const storage::Entry& entry) {
+  const storage::BatchHeader header = *storage::DecodeBatchHeader(entry.payload.view());
+  return {.base_offset = SignedOffset(entry.header.base_offset),
+          .record_count = static_cast<int32_t>(entry.header.record_count),
+          .append_timestamp_ms = header.append_timestamp_ms,
+          .append_time = header.timestamp_type == storage::TimestampType::kAppendTime,
+          .codec = static_cast<client::Codec>(header.codec),
+          .uncompressed_bytes = header.uncompressed_bytes,
+          .crc32c = header.crc32c,
+          .content = storage::RecordsOf(entry.payload)};
+}
+
+}  // namespace
+
+Result<Chunk> ReadPiece(const tier::PartitionObjects& objects, const LogPiece& piece, const tier::Footer& footer, Offset offset) {
+  const auto first = tier::FirstEndingAfter(footer.blocks, offset);
+  auto end = first + 1;
+  while (end != footer.blocks.end() && end->extent.first < piece.end && end->position + end->size - first->position <= kPieceReadBytes)
+    ++end;
+  flotilla::Result<std::vector<storage::Entry>> entries = objects.ReadBlocks(piece.object.id, {first, end});
+  if (!entries.ok()) return ErrorOfStore(entries.status());
+  tier::HideAborted(footer.aborted, *entries);
+  Chunk chunk{.first_offset = SignedOffset(first->extent.first), .end_offset = SignedOffset((end - 1)->extent.end)};
+  for (const storage::Entry& entry : *entries) {
+    if (entry.header.has_records()) chunk.batches.push_back(BatchOfEntry(entry));
+  }
+  const int64_t end_offset = std::min(chunk.end_offset, SignedOffset(piece.end));
+  return SliceChunk(std::move(chunk), SignedOffset(offset), end_offset);
+}
+
+class TierSource::StoreReader final : public Reader {
+ public:
+  explicit StoreReader(const TierSource& source) : source_(source) {}
+
+  void Open(CursorId cursor, const ReadFrom& from, int64_t offset) override {
+    cursors_[cursor] = {.from = from, .offset = Offset{static_cast<uint64_t>(offset)}};
+  }
+  void Close(CursorId cursor) override { cursors_.erase(cursor); }
+
+  std::vector<ReadEvent> Poll(size_t /*bytes_max*/, Duration timeout) override {
+    auto at = cursors_.upper_bound(served_last_);
+    for (size_t left = source_.clock_.Now() < retry_at_ ? 0 : cursors_.size(); left > 0; --left, ++at) {
+      if (at == cursors_.end()) at = cursors_.begin();
+      std::optional<ReadEvent> event = Read(at->second);
+      if (!event) continue;
+      served_last_ = event->cursor = at->first;
+      event->retrying = event->error.code() == client::ErrorCode::kUnavailable;
+      if (event->retrying) retry_at_ = source_.clock_.Now() + kStoreReadRetryAfter;
+      if (!event->chunk && !event->retrying) cursors_.erase(at);
+      return {*std::move(event)};
+    }
+    std::this_thread::sleep_for(timeout);
+    return {};
+  }
+
+ private:
+  struct Cursor {
+    ReadFrom from;
+    Offset offset;
+    std::optional<tier::Footer> footer = {};
+  };
+
+  // Nothing: the cursor is at the end.
+  std::optional<ReadEvent> Read(Cursor& cursor) const {
+    const Result<std::shared_ptr<const StoredTopic>> topic = source_.Find(cursor.from.topic);
+    if (!topic.ok()) return ReadEvent{.error = topic.error()};
+    const auto number = static_cast<size_t>(cursor.from.partition);
+    if (number >= (*topic)->partitions.size() || cursor.offset >= (*topic)->partitions[number].end) return std::nullopt;
+    const StoredLog& log = (*topic)->partitions[number];
+    ReadEvent event{.source_end_offset = SignedOffset(log.end)};
+    const auto piece = std::ranges::partition_point(log.pieces, [&cursor](const LogPiece& one) { return one.end <= cursor.offset; });
+    if (piece == log.pieces.end() || piece->first > cursor.offset) {
+      v1::CopyHole& hole = event.hole.emplace();
+      hole.set_kind(v1::COPY_HOLE_KIND_TRIMMED);
+      hole.set_partition(cursor.from.partition);
+      hole.set_first_offset(SignedOffset(cursor.offset));
+      hole.set_end_offset(SignedOffset(piece == log.pieces.end() ? log.end : piece->first));
+      return event;
+    }
+    const tier::PartitionObjects objects(source_.store_, log.folder);
+    if (!cursor.footer || cursor.footer->object != piece->object.id) {
+      flotilla::Result<tier::Footer> footer = objects.ReadFooter(piece->object.id, piece->object.size_bytes);
+      if (!footer.ok()) return ReadEvent{.error = ErrorOfStore(footer.status())};
+      cursor.footer = *std::move(footer);
+    }
+    Result<Chunk> chunk = ReadPiece(objects, *piece, *cursor.footer, cursor.offset);
+    if (!chunk.ok()) return ReadEvent{.error = chunk.error()};
+    cursor.offset = Offset{static_cast<uint64_t>(chunk->end_offset)};
+    event.chunk = *std::move(chunk);
+    return event;
+  }
+
+  const TierSource& source_;
+  std::map<CursorId, Cursor> cursors_;
+  CursorId served_last_ = 0;
+  MonotonicTime retry_at_ = MonotonicTime::min();
+};
+
+std::unique_ptr<Reader> TierSource::NewReader() { return std::make_unique<StoreReader>(*this); }
+
+std::shared_ptr<const TierCatalog> TierSource::latest() const {
+  const std::scoped_lock lock(mutex_);
+  return catalog_;
+}
+
+Result<std::shared_ptr<const TierCatalog>> TierSource::Catalog() {
+  const MonotonicTime began = clock_.Now();
+  if (began < list_at_) return latest();
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(TierCatalog catalog, catalog_reader_.Read());
+  const Duration pause = std::max<Duration>(kStoreListingPauseMin, kStoreListingPauseFactor * (clock_.Now() - began));
+  list_at_ = for_restore_ ? MonotonicTime::max() : began + pause;
+  const std::scoped_lock lock(mutex_);
+  catalog_ = std::make_shared<const TierCatalog>(std::move(catalog));
+  return catalog_;
+}
+
+Result<std::shared_ptr<const StoredTopic>> TierSource::Find(const TopicKey& topic) const {
+  const std::shared_ptr<const TierCatalog> catalog = latest();
+  if (catalog == nullptr || !catalog->topics.contains(topic.name) || catalog->topics.at(topic.name).id != topic.id) {
+    return BackupError(client::ErrorCode::kNotFound, client::reasons::kTopicNotFound, "topic " + topic.name + " is no longer in the store");
+  }
+  return std::shared_ptr<const StoredTopic>(catalog, &catalog->topics.at(topic.name));
+}
+
+Result<std::string> TierSource::ClusterId() {
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto catalog, Catalog());
+  return catalog->cluster_id;
+}
+
+Result<std::vector<SourceTopic>> TierSource::ListTopics(const std::vector<std::string>& patterns) {
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto catalog, Catalog());
+  std::vector<SourceTopic> topics;
+  for (const auto& [name, stored] : catalog->topics) {
+    if (!MatchesAny(patterns, name)) continue;
+    SourceTopic topic{.key = {.name = name, .id = stored.id},
+                      .partition_count = static_cast<int32_t>(stored.partitions.size()),
+                      .replication_factor = static_cast<int32_t>(stored.description.replication_factor),
+                      .config = stored.description.settings};
+    topic.config["cleanup"] = "delete";  // whatever the destination's default
+    if (for_restore_) topic.config["retention_ms"] = topic.config["retention_bytes"] = "-1";
+    topics.push_back(std::move(topic));
+  }
+  return topics;
+}
+
+Result<std::vector<PartitionOffsets>> TierSource::ListOffsets(const SourceTopic& topic) {
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto stored, Find(topic.key));
+  std::vector<PartitionOffsets> offsets;
+  for (const StoredLog& log : stored->partitions) {
+    const int64_t end = SignedOffset(log.end);
+    offsets.push_back({.log_start_offset = SignedOffset(log.start), .last_stable_offset = end, .high_watermark = end});
+  }
+  return offsets;
+}
+
+Result<std::vector<int64_t>> TierSource::OffsetsAtTime(const SourceTopic& topic, int64_t timestamp_ms) {
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto stored, Find(topic.key));
+  std::vector<int64_t> offsets;
+  for (const StoredLog& log : stored->partitions) {
+    Offset older_before = log.start;
+    for (auto piece = log.pieces.begin(); piece != log.pieces.end() && piece->first == older_before; ++piece) {
+      const auto footer = tier::PartitionObjects(store_, log.folder).ReadFooter(piece->object.id, piece->object.size_bytes);
+      if (!footer.ok()) return ErrorOfStore(footer.status());
+      for (auto block = tier::FirstEndingAfter(footer->blocks, older_before);
+           block != footer->blocks.end() && block->extent.max_timestamp_ms < timestamp_ms; ++block) {
+        older_before = std::min(block->extent.end, piece->end);
+      }
+    }
+    offsets.push_back(SignedOffset(older_before));
+  }
+  return offsets;
+}
+
+Result<std::vector<int64_t>> TierSource::ReadSince(const SourceTopic& topic) {
+  return std::vector<int64_t>(static_cast<size_t>(topic.partition_count));
+}
+
+Result<AccessExport> TierSource::ExportAccess(const std::string& /*known_fingerprint*/) {
+  return BackupError(client::ErrorCode::kUnimplemented, "UNSUPPORTED", "an object store has no users");
+}
+
+}  // namespace flotilla::copy

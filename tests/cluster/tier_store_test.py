@@ -1,0 +1,110 @@
+"""Tiered storage on an S3 server that fails, and on a directory that is not the cluster's."""
+import shutil
+import signal
+import subprocess
+import threading
+
+import s3_server
+from backup_scene import clean_environment
+from nodes import PATIENCE_S, cli, spawn, wait_until
+from scene import main
+from tier_scene import TierScene, details_of, some_values, tier_settings, wait_until_evicted, warnings_of, write_credentials
+
+
+class FaultyS3Test(TierScene):
+    @classmethod
+    def make_store(cls):
+        cls.server = cls.enterClassContext(s3_server.S3Server())
+        cls.environment = cls.server.environment()
+        cls.place = f"s3://{s3_server.BUCKET}/Site_1"
+        cls.credentials = cls.folder / "credentials"
+        write_credentials(cls.credentials)
+        return tier_settings(cls.place, s3_endpoint=cls.server.url, s3_region=s3_server.REGION, credentials_file=cls.credentials)
+
+    def setUp(self):
+        super().setUp()
+        self.create_tiered()
+        self.values = self.write_and_evict()
+        self.addCleanup(self.fail_with, None)
+
+    def fail_with(self, fault):
+        self.server.fault = lambda method, path: fault
+
+    def test_while_the_store_hangs_writes_local_reads_and_restarts_go_on(self):
+        self.fail_with("stall")
+        self.nodes[0].stop()
+        self.cluster.heal()
+        self.values += self.write(some_values(100, seed=2))
+        self.assertTrue(self.client.fetch(self.topic, offset=200).batches)
+        self.assert_error(self.client.fetch(self.topic).error, "STORE_UNAVAILABLE")
+        self.assertEqual(self.client.place(self.topic, "start"), 0)
+        self.assertRegex(wait_until("health warns", lambda: warnings_of(self.client))[0], "waiting for their upload.*the disk")
+        self.assertEqual(self.nodes[0].metric("flotilla_tier_store_usable"), 0)
+        self.assertIn("STORE_UNAVAILABLE", self.run_on(self.cluster, "--timeout", "1s", "consume", self.topic, "--until-end", code=7))
+        self.fail_with(None)
+        wait_until_evicted(self.client, self.topic)
+        self.assertEqual(self.client.values(self.topic), self.values)
+
+    def test_a_subscriber_outlasts_errors_and_wrong_bytes(self):
+        faults = [(503, "SlowDown"), "wrong", None, "drop", (403, "AccessDenied"), None, "wrong"]
+        self.server.fault = lambda method, path: faults.pop(0) if faults and path.endswith(".log") else None
+        self.assertEqual(self.client.values(self.topic), self.values)
+        self.assertEqual(faults, [])
+        self.assertIn(self.topic, self.run_on(None, "tier", "verify", self.place))
+
+    def test_an_interrupt_ends_a_command_that_waits_for_the_store(self):
+        asked = threading.Event()
+        self.server.fault = lambda method, path: asked.set() or "stall" if "list-type" in path else None
+        command = [cli(), "--timeout", "1h", "tier", "list", self.place]
+        listing = self.enterContext(spawn(command, env=clean_environment(**self.environment), stderr=subprocess.DEVNULL))
+        self.addCleanup(listing.kill)
+        self.assertTrue(asked.wait(PATIENCE_S))
+        listing.send_signal(signal.SIGINT)
+        self.assertEqual(listing.wait(PATIENCE_S), -signal.SIGINT)
+
+    def test_changed_credentials_take_effect_without_a_restart(self):
+        write_credentials(self.credentials, secret="expired")
+        self.values += self.write([b"later"])
+        problem = wait_until("the upload fails", lambda: details_of(self.client, self.topic)[0].tier.problem)
+        self.assertIn("SignatureDoesNotMatch", problem)
+        write_credentials(self.credentials)
+        wait_until_evicted(self.client, self.topic)
+        self.assertEqual(self.client.values(self.topic), self.values)
+
+
+class WrongStoreTest(TierScene):
+    def restart(self):
+        """A node reads the marker when it starts."""
+        self.nodes[0].stop()
+        self.cluster.heal()
+
+    def test_nothing_is_written_below_a_lost_mount_or_to_a_clones_store_until_it_is_claimed(self):
+        self.create_tiered()
+        values = self.write_and_evict()
+        mounted = self.place.rename(self.folder / "mounted")
+        self.place.mkdir()
+        values += self.write([b"while it is not mounted"])
+        wait_until("the upload fails", lambda: warnings_of(self.client))
+        self.assert_error(self.client.fetch(self.topic).error, "STORE_UNAVAILABLE")
+        self.restart()
+        wait_until("health names the marker", lambda: any("has nothing of this cluster" in warning for warning in warnings_of(self.client)))
+        self.assertIn("--empty", self.run_on(self.cluster, "tier", "claim", "--yes", code=5))
+        self.assertEqual(list(self.place.iterdir()), [])
+
+        shutil.copytree(mounted, self.place, dirs_exist_ok=True)
+        wait_until_evicted(self.client, self.topic)
+        self.nodes[0].stop()
+        (marker,) = self.place.glob("*/marker")
+        marker.write_text(marker.read_text().splitlines()[0] + "\n1000 01234567-89ab-4def-8123-456789abcdef\n")
+        self.cluster.heal()
+        objects = self.objects()
+        values += self.write([b"while a clone has it"])
+        wait_until("health names the clone", lambda: any("clone" in warning for warning in warnings_of(self.client)))
+        self.assertEqual(self.objects(), objects)
+        self.run_on(self.cluster, "tier", "claim", "--yes")
+        wait_until_evicted(self.client, self.topic)
+        self.assertEqual(self.client.values(self.topic), values)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,109 @@
+// The cache of cold reads, on real threads.
+#include "server/tier/cold_reads.h"
+
+#include <gmock/gmock.h>
+
+#include <atomic>
+#include <future>
+
+#include "raft/node/thread_executor.h"
+#include "raft/node/thread_pool.h"
+#include "server/tier/guarded_store.h"
+#include "tests/unit/tier/uploaded_log.h"
+
+namespace flotilla::tier {
+namespace {
+
+class ColdReadsTest : public testing::Test {
+ protected:
+  ColdReadsTest() {
+    store_.LeaseUntil(MonotonicTime::max());
+    log_.emplace(store_);
+    for (int i = 0; i < 20; ++i) log_->Upload(50, Term{1}, 7);
+    uploading_ = store_.counters();
+    executor_.Start();
+  }
+  ~ColdReadsTest() override {
+    downloaders_.Stop();
+    executor_.Stop();
+  }
+
+  // Reads to the end, one batch at a time. The result counts the batches with the right content.
+  std::future<size_t> StartReader(GroupId group, bool hides_aborted = false) {
+    auto reader = std::make_shared<Reader>(Reader{.group = group, .hides_aborted = hides_aborted});
+    std::future<size_t> batches = reader->done.get_future();
+    executor_.Post([this, reader] { Continue(reader); });
+    return batches;
+  }
+  uint64_t Requests() const { return store_.counters().reads - uploading_.reads; }
+  uint64_t Downloaded() const { return store_.counters().read_bytes - uploading_.read_bytes; }
+
+  const SystemClock clock_{};
+  MemoryBucket bucket_;
+  GuardedStore store_{bucket_, clock_};
+  std::optional<UploadedLog> log_;
+  StoreCounters uploading_;
+  raft::ThreadExecutor executor_{"executor"};
+  raft::ThreadPool downloaders_{"downloaders", kDownloadsMax};
+  std::optional<ColdReads> reads_;
+  std::atomic<size_t> peak_bytes_ = 0;
+
+ private:
+  struct Reader {
+    GroupId group;
+    bool hides_aborted = false;
+    Offset offset = {};
+    size_t batches = 0;
+    std::promise<size_t> done = {};
+  };
+
+  void Continue(const std::shared_ptr<Reader>& reader) {
+    const ColdRead read{.group = reader->group,
+                        .objects = log_->objects,
+                        .manifest = log_->manifest,
+                        .offset = reader->offset,
+                        .bytes_max = 1,
+                        .hides_aborted = reader->hides_aborted};
+    const auto entries = reads_->Read(read, [this, reader] { Continue(reader); });
+    peak_bytes_ = std::max(peak_bytes_.load(), reads_->bytes());
+    if (!entries) return;
+    const storage::Entry& entry = (*entries)->front();
+    reader->batches += entry.header.has_records() && entry.payload.view().back() == static_cast<char>(reader->offset.value()) ? 1 : 0;
+    reader->offset = entry.header.end_offset();
+    if (reader->offset == log_->manifest.local_start().offset) return reader->done.set_value(reader->batches);
+    executor_.Post([this, reader] { Continue(reader); });
+  }
+};
+
+TEST_F(ColdReadsTest, ReadersShareDownloadsWhichGrow) {
+  reads_.emplace(100 * limits::kMiB, downloaders_, executor_, clock_);
+  std::future<size_t> uncommitted = StartReader(GroupId{1});
+  std::future<size_t> committed = StartReader(GroupId{1}, true);
+  EXPECT_EQ(uncommitted.get(), 1000U);
+  EXPECT_EQ(committed.get(), 999U);
+  EXPECT_LT(Downloaded(), uploading_.written_bytes * 11 / 10);
+  EXPECT_LT(Requests(), 100U);
+}
+
+TEST_F(ColdReadsTest, ManyReadersFinishWithinASmallCache) {
+  constexpr size_t kCacheBytes = 1'000'000;
+  reads_.emplace(kCacheBytes, downloaders_, executor_, clock_);
+  std::vector<std::future<size_t>> readers;
+  for (uint64_t group = 1; group <= 10; ++group) readers.push_back(StartReader(GroupId{group}));
+  for (std::future<size_t>& reader : readers) {
+    while (reader.wait_for(std::chrono::milliseconds(50)) != std::future_status::ready) executor_.Post([this] { reads_->Tick(); });
+    EXPECT_EQ(reader.get(), 1000U);
+  }
+  EXPECT_LT(peak_bytes_, kCacheBytes * 11 / 10);
+  EXPECT_LT(Downloaded(), 2 * readers.size() * uploading_.written_bytes);
+}
+
+TEST_F(ColdReadsTest, WithoutALeaseNothingIsWrittenOrDeleted) {
+  store_.LeaseUntil(clock_.Now());
+  EXPECT_EQ(store_.Put("cluster/new", Bytes()).reason(), Reason::kStoreUnavailable);
+  EXPECT_EQ(store_.Delete("cluster/marker").reason(), Reason::kStoreUnavailable);
+  EXPECT_TRUE(store_.Get("cluster/marker", 10).ok());
+}
+
+}  // namespace
+}  // namespace flotilla::tier

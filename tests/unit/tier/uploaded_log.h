@@ -1,0 +1,54 @@
+// A partition's objects in a bucket, with its manifest. Every batch has one record.
+#pragma once
+
+#include <string>
+
+#include "storage/tier/manifest.h"
+#include "storage/tier/partition_objects.h"
+#include "tests/support/memory_bucket.h"
+
+namespace flotilla::tier {
+
+inline constexpr char kTestFolder[] = "cluster/topic/0/";
+
+class UploadedLog {
+ public:
+  static constexpr size_t kRecordBytes = 1000;
+
+  // `store` outlives this. Three references fold.
+  explicit UploadedLog(objects::Store& store) : objects(store, kTestFolder) { CHECK(store.Put("cluster/marker", Bytes::Static("m")).ok()); }
+
+  // Each batch is a block. `aborted` is an offset.
+  BuiltObject Build(size_t batches, Term term = Term{1}, uint64_t aborted = UINT64_MAX) {
+    ObjectBuilder builder(manifest.uploaded_end().bytes_before, 1);
+    for (Offset offset = manifest.uploaded_end().offset; offset < manifest.uploaded_end().offset + batches; offset = offset + 1) {
+      std::string payload(storage::kBatchHeaderBytes + kRecordBytes, static_cast<char>(offset.value()));
+      storage::EncodeBatchHeader({}, payload.data());
+      storage::Entry entry{.header = {}, .payload = Bytes(std::move(payload))};
+      entry.header.term = term;
+      entry.header.index = LogIndex{offset.value() + 1};
+      entry.header.kind = storage::EntryKind::kData;
+      entry.header.base_offset = offset;
+      entry.header.record_count = 1;
+      storage::SealEntry(&entry);
+      builder.AddBatch(entry, 0, offset.value() == aborted);
+    }
+    return std::move(builder).Finish(
+        {.object = {.term = term, .random = ++built_}, .topic = {.name = "t"}, .log_start = {}, .groups = manifest.GroupsToFold(3)});
+  }
+
+  void Upload(size_t batches, Term term = Term{1}, uint64_t aborted = UINT64_MAX) {
+    const BuiltObject object = Build(batches, term, aborted);
+    CHECK(objects.Upload(object).ok());
+    manifest.Apply(manifest.ChangeForUpload(object.reference));
+    manifest.Evict(manifest.uploaded_end());
+  }
+
+  const PartitionObjects objects;
+  Manifest manifest;
+
+ private:
+  uint64_t built_ = 0;
+};
+
+}  // namespace flotilla::tier
