@@ -58,6 +58,14 @@ PANELS = [
     ("Disk", "Free space", "bytes", [("flotilla_disk_free_bytes", "{{instance}}")]),
     ("Disk", "Writes held back by RocksDB", "percentunit", [(
         f"rate(flotilla_rocksdb_stall_seconds_total{RATE})", "{{instance}}")]),
+    ("Tiered storage", "Uploads and downloads", "Bps", [
+        (f"rate(flotilla_tier_uploaded_bytes_total{RATE})", "{{instance}} up"),
+        (f"rate(flotilla_tier_downloaded_bytes_total{RATE})", "{{instance}} down")]),
+    ("Tiered storage", "Longest wait for an upload", "s", [("flotilla_tier_upload_wait_seconds", "{{instance}}")]),
+    ("Tiered storage", "Requests to the object store", "ops", [
+        (f"sum by (operation) (rate(flotilla_tier_requests_total{RATE}))", "{{operation}}"),
+        (f"sum(rate(flotilla_tier_request_failures_total{RATE}))", "failed")]),
+    ("Tiered storage", "Records in the object store", "bytes", [("sum(flotilla_tier_stored_bytes)", "all topics")]),
     ("Raft", "Groups led", "short", [("flotilla_raft_groups_led", "{{instance}}")]),
     ("Raft", "Changes of leaders", "cps", [(f"rate(flotilla_raft_leader_changes_total{RATE})", "{{instance}}")]),
     ("Raft", "Messages sent", "pps", [(f"rate(flotilla_raft_messages_sent_total{RATE})", "{{instance}}")]),

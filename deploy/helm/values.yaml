@@ -72,6 +72,13 @@ monitoring: # needs the Prometheus Operator
   enabled: false
   labels: {} # by which Prometheus selects ServiceMonitors and PrometheusRules
 
+tier: # the object store of tiered topics; a node then needs 400 MiB more memory
+  location: "" # s3://BUCKET/PREFIX, or /tier; "": no tiered storage
+  endpoint: "" # the URL of an S3-compatible store; default: AWS
+  region: ""
+  secret: "" # a Secret with the key credentials, which has the lines AWS_ACCESS_KEY_ID=... and AWS_SECRET_ACCESS_KEY=...
+  claim: "" # an existing ReadWriteMany PersistentVolumeClaim to mount at /tier
+
 mirror: # copies another cluster into this one
   from: "" # HOST:PORT,... or kafka://HOST:PORT; "": no mirror
   secret: "" # for the source: ca.crt, with tls.crt and tls.key or with api-key; for Kafka, kafka.properties

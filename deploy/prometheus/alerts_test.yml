@@ -64,6 +64,20 @@ tests:
           - exp_labels: {severity: warning, instance: a}
             exp_annotations: {summary: the disk of a is full in less than 4 hours, runbook: "deploy/docs/runbook.md#flotilladiskfillsup"}
 
+  - name: an object store that stays unusable is reported, a short outage is not
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_tier_store_usable{instance="a"}', values: "0+0x15"}
+      - {series: 'flotilla_tier_store_usable{instance="b"}', values: "0+0x5 1+0x10"}
+    alert_rule_test:
+      - eval_time: 12m
+        alertname: FlotillaTieringFails
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a}
+            exp_annotations:
+              summary: "a cannot use the object store: its disk fills up, or old records are unreadable"
+              runbook: "deploy/docs/runbook.md#flotillatieringfails"
+
   - name: records refused for want of space
     interval: 1m
     input_series:

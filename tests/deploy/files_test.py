@@ -109,7 +109,7 @@ class ConfigurationTest(unittest.TestCase):
 class MonitoringTest(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        with Daemon() as daemon:
+        with tempfile.TemporaryDirectory() as store, Daemon(environment={"FLOTILLA_TIER__LOCATION": store}) as daemon:
             daemon.use()
             # How far groups are is looked at every few seconds.
             daemon.flotilla("consume", "used", "--group", "users", "--until-end")

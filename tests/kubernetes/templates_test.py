@@ -32,7 +32,8 @@ class TemplatesTest(unittest.TestCase):
         for value, said in {"node.replica=5": "replica", "node.replicas=2": "minimum", "external.addresses={kafka.example.org}": "pattern",
                             "node.resources.limits.memory=2GB": "write at least 512Mi", "gateway.resources.limits.memory=100Mi": "100Mi",
                             "node.resources.limits=null": "node.resources.limits.memory", "backup.place=/backups": "backup.claim",
-                            "backup.place=s3://b,backup.args={--s3-endpoint=http://s3}": "backup.endpoint"}.items():
+                            "backup.place=s3://b,backup.args={--s3-endpoint=http://s3}": "backup.endpoint",
+                            "tier.location=/tier": "tier.claim", "tier.location=s3://b": "tier.secret"}.items():
             with self.subTest(value), self.assertRaisesRegex(AssertionError, f"(?s)Error: .*{said}"):
                 render(value)
 
@@ -44,6 +45,16 @@ class TemplatesTest(unittest.TestCase):
                 (folder / name).write_text(text)
             self.assertRegex(run(os.environ["FLOTILLAD"], "--print-config", folder / "flotilla.yaml"), f"block_cache\\W+{cache}|28GiB")
             run(os.environ["FLOTILLA_GATEWAY"], "--check-config", "--config", folder / "gateway.yaml", "--advertise", "gateway:9092")
+
+    def test_the_nodes_get_the_store_and_a_credentials_file_that_can_change(self):
+        pod = render("tier.location=s3://b/p,tier.secret=s3")["StatefulSet", "flotilla"]["spec"]["template"]["spec"]
+        (node,) = pod["containers"]
+        settings = {one["name"]: one["value"] for one in node["env"] if one["name"].startswith("FLOTILLA_TIER__")}
+        (mount,) = (one for one in node["volumeMounts"] if one["name"] == "tier-credentials")
+        self.assertEqual(settings, {"FLOTILLA_TIER__LOCATION": "s3://b/p",
+                                    "FLOTILLA_TIER__CREDENTIALS_FILE": mount["mountPath"] + "/credentials"})
+        self.assertNotIn("subPath", mount)
+        self.assertIn("s3", [one.get("secret", {}).get("secretName") for one in pod["volumes"]])
 
     def test_no_probe_kills_a_node_that_starts_slowly(self):
         (node,) = render()["StatefulSet", "flotilla"]["spec"]["template"]["spec"]["containers"]

@@ -100,6 +100,13 @@ groups:
         annotations:
           summary: "the disk of {{ $labels.instance }} is full in less than 4 hours"
           runbook: deploy/docs/runbook.md#flotilladiskfillsup
+      - alert: FlotillaTieringFails
+        expr: flotilla_tier_store_usable == 0 or flotilla_tier_failing_partitions > 0 or rate(flotilla_tier_request_failures_total[2m]) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot use the object store: its disk fills up, or old records are unreadable"
+          runbook: deploy/docs/runbook.md#flotillatieringfails
       - alert: FlotillaFsyncSlow
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(flotilla_fsync_seconds_bucket[5m]))) > 0.1
         for: 5m

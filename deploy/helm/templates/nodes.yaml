@@ -1,5 +1,8 @@
 {{- $name := include "flotilla.name" . }}
 {{- $host := printf "$(POD).%s.%s" $name (include "flotilla.domain" .) }}
+{{- $tier := .Values.tier }}
+{{- if and (eq $tier.location "/tier") (not $tier.claim) }}{{ fail "tier.location=/tier needs tier.claim" }}{{ end }}
+{{- if and (hasPrefix "s3://" $tier.location) (not $tier.secret) }}{{ fail "an S3 bucket in tier.location needs tier.secret" }}{{ end }}
 apiVersion: v1
 kind: Service
 metadata: {{- include "flotilla.metadata" (list . "node" "") | nindent 2 }}
@@ -47,6 +50,12 @@ spec:
             - {name: FLOTILLA_NODE__NAME, value: $(POD)}
             - {name: FLOTILLA_LISTEN__ADVERTISE_CLIENT, value: "{{ $host }}:9650"}
             - {name: FLOTILLA_LISTEN__ADVERTISE_PEER, value: "{{ $host }}:9651"}
+            {{- $credentials := ternary "/etc/flotilla-tier/credentials" "" (ne $tier.secret "") }}
+            {{- range $key, $value := dict "LOCATION" $tier.location "S3_ENDPOINT" $tier.endpoint "S3_REGION" $tier.region "CREDENTIALS_FILE" $credentials }}
+            {{- if $value }}
+            - {name: FLOTILLA_TIER__{{ $key }}, value: {{ replace "$" "$$" $value | quote }}}
+            {{- end }}
+            {{- end }}
             {{- include "flotilla.adminEnv" . | nindent 12 }}
           ports:
             - {name: grpc, containerPort: 9650}
@@ -63,8 +72,20 @@ spec:
           {{- include "flotilla.container" (list . "node" "admin") | nindent 10 }}
             - {name: zone, mountPath: /zone, readOnly: true}
             - {name: data, mountPath: /var/lib/flotilla}
+            {{- if $tier.secret }}
+            - {name: tier-credentials, mountPath: /etc/flotilla-tier, readOnly: true}
+            {{- end }}
+            {{- if $tier.claim }}
+            - {name: tier, mountPath: /tier}
+            {{- end }}
       {{- include "flotilla.volumes" (list . "node" "admin") | nindent 6 }}
         - {name: zone, emptyDir: {}}
+        {{- with $tier.secret }}
+        - {name: tier-credentials, secret: {secretName: {{ quote . }}, defaultMode: 0440}}
+        {{- end }}
+        {{- with $tier.claim }}
+        - {name: tier, persistentVolumeClaim: {claimName: {{ quote . }}}}
+        {{- end }}
   volumeClaimTemplates:
     - metadata: {name: data}
       spec:
