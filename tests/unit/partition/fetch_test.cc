@@ -5,6 +5,7 @@
 #include <gtest/gtest.h>
 
 #include "storage/base/crc32c.h"
+#include "storage/tier/manifest.h"
 #include "tests/unit/partition/partition_cluster.h"
 
 namespace flotilla::partition {
@@ -383,6 +384,31 @@ TEST_F(ColdFetchTest, ASequentialReaderLooksItsPlaceUpOnce) {
   }
   EXPECT_EQ(all, "[0,2) next 2; [2,3) next 3; [3,6) next 6; ");
   EXPECT_EQ(cluster.partition(1).status().fetch.places_looked_up, 1u);
+}
+
+// The eviction drops the aborted ranges, so the local entries could show aborted records. This node has no object store.
+TEST_F(ColdFetchTest, AReadThatAnEvictionOvertakesIsRepeatedInTheStore) {
+  struct : raft::ProposalSink {
+    void OnProposal(uint64_t /*token*/, const Status& status, const storage::EntryHeader& /*header*/) override { EXPECT_TRUE(status.ok()); }
+  } sink;
+  cluster.Fetch(1, {.start = Offset{0}, .max_bytes = 1});  // finds the place of offset 2
+  cluster.Settle();
+  const tier::Boundary end{.offset = Offset{6}, .bytes_before = 100};
+  tier::Reference object;
+  object.extent.end = object.object.end = end.offset;
+  object.extent.bytes = end.bytes_before;
+  const std::vector<raft::Proposal> entries = {
+      {.kind = storage::EntryKind::kControl, .payload = tier::EncodeManifestChange(tier::Manifest().ChangeForUpload(object))},
+      {.kind = storage::EntryKind::kControl, .payload = tier::EncodeEviction(end)}};
+  cluster.node(1).hold_readers = true;  // the entries are applied later
+  ASSERT_TRUE(cluster.host(1).Propose(kGroup, entries, 0, sink).ok());
+  cluster.Settle();
+  const uint64_t token = cluster.Fetch(1, {.start = Offset{2}});
+  cluster.Settle();
+  ASSERT_EQ(cluster.Fetched(1, token), "waiting");
+  cluster.node(1).hold_readers = false;
+  cluster.Settle();
+  EXPECT_EQ(cluster.Fetched(1, token), "STORE_UNAVAILABLE");
 }
 
 TEST_F(ColdFetchTest, APlaceThatWasCutOffIsLookedUpAnew) {
