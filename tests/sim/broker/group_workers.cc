@@ -337,7 +337,8 @@ void GroupStreamer::Restart() {
 
 void GroupStreamer::Close() {
   reads_.clear();
-  leaving_ = false;
+  // The member may have left although its stream ended without the answer, and then its id is refused.
+  if (std::exchange(leaving_, false)) GroupMember::Restart();
   quiet_since_ = 0;
   if (stream_ != 0) world_.connections().Close(std::exchange(stream_, 0));
 }
@@ -375,6 +376,7 @@ void GroupStreamer::Work() {
 }
 
 void GroupStreamer::SendUpdate() {
+  if (leaving_) return;  // a commit would be refused
   v1::ConsumeRequest said;
   bool done = !reads_.empty() || empty_ >= kEmptyEnough;
   for (auto at = reads_.begin(); at != reads_.end();) {
@@ -398,8 +400,8 @@ void GroupStreamer::SendUpdate() {
     at = reads_.erase(at);
   }
   // Records may be in flight, so the member leaves only after a quiet period.
-  said.set_leave(stopped_ && !leaving_ && done && world_.now() - quiet_since_ > 2 * kSecond);
-  leaving_ |= said.leave();
+  said.set_leave(stopped_ && done && world_.now() - quiet_since_ > 2 * kSecond);
+  leaving_ = said.leave();
   if (said.ByteSizeLong() == 0 && world_.now() - sent_at_ < kSecond) return;
   sent_at_ = world_.now();
   world_.connections().Say(stream_, said);
@@ -473,7 +475,7 @@ void GroupStreamer::Take(const v1::ConsumeResponse& event) {
 
 void GroupStreamer::OnEnd(uint64_t stream, const std::optional<v1::Error>& error) {
   if (stream != stream_) return;
-  const bool left = leaving_ && !error;
+  const bool left = !error && std::exchange(leaving_, false);
   stream_ = 0;
   Close();
   if (left) {
