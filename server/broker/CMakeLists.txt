@@ -40,6 +40,7 @@ flotilla_library(
     calls/transaction_owners.cc
     cluster/catch_up.cc
     cluster/cluster_clock.cc
+    cluster/leadership_transfers.cc
     cluster/membership_calls.cc
     cluster/replica_mover.cc
     coordinators/coordinator_log.cc

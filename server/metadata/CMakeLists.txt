@@ -50,6 +50,7 @@ flotilla_library(
           records.cc
           recovery.cc
           replay.cc
+          replay_replicas.cc
           replication.cc
           request_memory.cc
           deleted_topics.cc

@@ -13,10 +13,6 @@
 namespace flotilla::metadata {
 namespace {
 
-Status DoesNotFit(std::string message) { return Status(Reason::kReplicaFaulted, std::move(message)); }
-
-std::string Number(uint64_t value) { return std::to_string(value); }
-
 // What a record says of a node, as the image keeps it.
 NodeDescription DescriptionOf(const record::NodeRegistered& record, const Uuid& uuid) {
   return {.uuid = uuid,
@@ -45,19 +41,19 @@ void ChangeConfigs(const record::ConfigChanged& change, Configs* configs) {
 }  // namespace
 
 Result<Shared<Image>> ReplayBatch(const Shared<Image>& before, const Batch& batch, LogIndex index) {
-  const std::string where = "metadata batch at index " + Number(index.value());
+  const std::string where = "metadata batch at index " + std::to_string(index.value());
   if (batch.previous_version() != before->version.value()) {
-    return DoesNotFit(where + " follows version " + Number(batch.previous_version()) + ", but this node is at version " +
-                      Number(before->version.value()));
+    return Status(Reason::kReplicaFaulted, where + " follows version " + std::to_string(batch.previous_version()) +
+                                               ", but this node is at version " + std::to_string(before->version.value()));
   }
   if (index <= before->version) {
-    return DoesNotFit(where + " is not after version " + Number(before->version.value()));
+    return Status(Reason::kReplicaFaulted, where + " is not after version " + std::to_string(before->version.value()));
   }
   ImageBuilder builder(*before, RecordSource::kLog);
   for (int i = 0; i < batch.records_size(); ++i) {
     if (Status status = builder.Apply(batch.records(i)); !status.ok()) {
-      return DoesNotFit(where + ", record " + Number(static_cast<uint64_t>(i)) + " (" + std::string(RecordName(batch.records(i))) +
-                        "): " + std::string(status.message()));
+      return Status(Reason::kReplicaFaulted, where + ", record " + std::to_string(i) + " (" + std::string(RecordName(batch.records(i))) +
+                                                 "): " + std::string(status.message()));
     }
   }
   return builder.Finish(index);
@@ -420,146 +416,6 @@ Status ImageBuilder::Add(const record::LeaderPreferenceChanged& record) {
   MoveLoad(node, 0, 1);
   partition.preferred_leader = node;
   *slot = std::make_shared<const Partition>(std::move(partition));
-  return {};
-}
-
-// --- replicas that come and go
-
-Status ImageBuilder::Add(const record::ReplicasRetargeted& record) {
-  const GroupId group{record.group_id()};
-  if (source_ == RecordSource::kSnapshot) return DoesNotFit("a snapshot has partitions as they are");
-  Shared<Partition>* slot = SlotOf(group);
-  if (slot == nullptr) return DoesNotFit("group " + Number(group.value()) + " does not exist");
-  const Partition& before = **slot;
-  if (record.placement_epoch() != before.placement_epoch + 1) {
-    return DoesNotFit("placement epoch " + Number(record.placement_epoch()) + " of group " + Number(group.value()) + " does not follow " +
-                      Number(before.placement_epoch));
-  }
-  const std::optional<MoveCause> cause = CauseOf(record.cause());
-  if (!cause) return DoesNotFit("a movement without a cause");
-  Result<std::vector<ReplicaId>> replicas = ReplicasOf(record.replicas());
-  if (!replicas.ok()) return replicas.status();
-  Partition after = before;
-  after.placement_epoch = record.placement_epoch();
-  after.replicas = *std::move(replicas);
-  after.preferred_leader = NodeId{record.preferred_leader()};
-  for (const ReplicaId& replica : after.replicas) {
-    if (before.ReplicaOn(replica.node) == replica) continue;
-    if (replica.incarnation < before.next_incarnation) {
-      return DoesNotFit("replica " + ToString(replica) + " of group " + Number(group.value()) + " is neither there nor new");
-    }
-    after.next_incarnation = std::max(after.next_incarnation, replica.incarnation + 1);
-  }
-  if (!after.WantedOn(after.preferred_leader).valid()) {
-    return DoesNotFit("node " + Number(record.preferred_leader()) + " shall have no replica of group " + Number(group.value()));
-  }
-  after.movement = Movement{
-      .settled = before.movement ? before.movement->settled : before.replicas, .leaving = {}, .cause = *cause, .since_ms = record.at_ms()};
-  for (const ReplicaId& replica : before.Existing()) {
-    // Another life on the same node takes its place at once.
-    if (!after.WantedOn(replica.node).valid()) after.movement->leaving.push_back(replica);
-  }
-  Replace(slot, std::move(after));
-  return {};
-}
-
-Status ImageBuilder::Add(const record::ReplicasSettled& record) {
-  const GroupId group{record.group_id()};
-  if (source_ == RecordSource::kSnapshot) return DoesNotFit("a snapshot has partitions as they are");
-  Shared<Partition>* slot = SlotOf(group);
-  if (slot == nullptr) return DoesNotFit("group " + Number(group.value()) + " does not exist");
-  if (!(*slot)->movement) return DoesNotFit("group " + Number(group.value()) + " does not change its replicas");
-  if (record.placement_epoch() != (*slot)->placement_epoch) {
-    return DoesNotFit("placement epoch " + Number(record.placement_epoch()) + " of group " + Number(group.value()) +
-                      " is not the last one, " + Number((*slot)->placement_epoch));
-  }
-  Partition after = **slot;
-  after.movement = std::nullopt;
-  Replace(slot, std::move(after));
-  return {};
-}
-
-Status ImageBuilder::Add(const record::SurvivorChosen& record) {
-  const GroupId group{record.group_id()};
-  Shared<Partition>* slot = SlotOf(group);
-  if (slot == nullptr) return DoesNotFit("group " + Number(group.value()) + " does not exist");
-  const Partition& before = **slot;
-  std::vector<ReplicaId> lost;  // on nodes that may be gone by now
-  for (const record::PartitionReplica& replica : record.lost()) lost.push_back({NodeId{replica.node_id()}, replica.incarnation()});
-  const ReplicaId kept{NodeId{record.kept().node_id()}, record.kept().incarnation()};
-  const ReplicaId next{kept.node, record.next_incarnation()};
-  const auto survival = std::make_shared<const Survival>(Survival{.kept = kept,
-                                                                  .next_life = next,
-                                                                  .lost = std::move(lost),
-                                                                  .end = Offset{record.end_offset()},
-                                                                  .committed = Offset{record.committed_offset()},
-                                                                  .at_ms = record.at_ms()});
-  if (source_ == RecordSource::kLog) {
-    if (record.placement_epoch() != before.placement_epoch + 1) {
-      return DoesNotFit("placement epoch " + Number(record.placement_epoch()) + " of group " + Number(group.value()) + " does not follow " +
-                        Number(before.placement_epoch));
-    }
-    if (!kept.valid() || before.ReplicaOn(kept.node) != kept) {
-      return DoesNotFit("replica " + ToString(kept) + " of group " + Number(group.value()) + " is not there and cannot be kept");
-    }
-    if (next.incarnation < before.next_incarnation) {
-      return DoesNotFit("replica " + ToString(next) + " of group " + Number(group.value()) + " is not new");
-    }
-    Partition after = before;
-    after.placement_epoch = record.placement_epoch();
-    after.replicas = {next};
-    after.preferred_leader = next.node;
-    after.next_incarnation = next.incarnation + 1;
-    after.movement = std::nullopt;
-    Replace(slot, std::move(after));
-  }
-  image_.survivals = image_.survivals.With(group, survival);
-  return {};
-}
-
-Status ImageBuilder::Add(const record::PartitionBegunAnew& record) {
-  const GroupId group{record.group_id()};
-  if (source_ == RecordSource::kSnapshot) return DoesNotFit("a snapshot has partitions as they are");
-  Shared<Partition>* slot = SlotOf(group);
-  if (slot == nullptr) return DoesNotFit("group " + Number(group.value()) + " does not exist");
-  if (record.next_group_id() != image_.next_group.value()) {
-    return DoesNotFit("group " + Number(record.next_group_id()) + " is new, but the next one is " + Number(image_.next_group.value()));
-  }
-  Result<std::vector<ReplicaId>> replicas = ReplicasOf(record.replicas());
-  if (!replicas.ok()) return replicas.status();
-  if (std::any_of(replicas->begin(), replicas->end(), [](const ReplicaId& id) { return id.incarnation != 0; })) {
-    return DoesNotFit("a first member that is not in its first incarnation");
-  }
-  const Uuid topic = image_.groups.Find(group)->topic;
-  Partition after{.number = (*slot)->number, .group = image_.next_group, .replicas = *std::move(replicas), .preferred_leader = {}};
-  // A coordinator tells by this that its empty log is not the first one.
-  if (image_.feature_level() >= feature::kResetKeepsIncarnations.level) after.next_incarnation = (*slot)->next_incarnation + 1;
-  after.preferred_leader = after.replicas.front().node;
-  image_.next_group = GroupId{image_.next_group.value() + 1};
-  image_.survivals = image_.survivals.Without(group);
-  Unindex(**slot);
-  Index(topic, after);
-  *slot = std::make_shared<const Partition>(std::move(after));
-  return {};
-}
-
-Status ImageBuilder::Add(const record::MetadataRecovered& record) {
-  const NodeId node{record.node_id()};
-  const MetadataRecovery* known = image_.recoveries.Find(node);
-  const uint64_t before = known == nullptr ? 0 : known->incarnation;
-  if (record.incarnation() <= before) {
-    return DoesNotFit("incarnation " + Number(record.incarnation()) + " of node " + Number(node.value()) + " does not follow " +
-                      Number(before));
-  }
-  image_.recoveries = image_.recoveries.With(node, {.incarnation = record.incarnation(), .at_ms = record.at_ms()});
-  if (source_ == RecordSource::kSnapshot) return {};  // the counters have a record of their own there
-  if (image_.FindNode(node) == nullptr) return DoesNotFit("node " + Number(node.value()) + " is not registered");
-  const bool fewer = record.next_node_id() < image_.next_node.value() || record.next_group_id() < image_.next_group.value() ||
-                     record.next_producer_id() < image_.next_producer;
-  if (fewer) return DoesNotFit("ids that were given would be given again");
-  image_.next_node = NodeId{record.next_node_id()};
-  image_.next_group = GroupId{record.next_group_id()};
-  image_.next_producer = record.next_producer_id();
   return {};
 }
 

@@ -8,6 +8,8 @@
 
 #include <map>
 #include <memory>
+#include <string>
+#include <utility>
 
 #include "server/metadata/image.h"
 #include "server/metadata/records.h"
@@ -61,12 +63,13 @@ class ImageBuilder {
   Status Add(const record::NodeModeChanged& record);
   Status Add(const record::NodeFitnessChanged& record);
   Status Add(const record::NodeRemoved& record);
+  Status Add(const record::BalancingChanged& record);
+  // In replay_replicas.cc.
   Status Add(const record::ReplicasRetargeted& record);
   Status Add(const record::ReplicasSettled& record);
   Status Add(const record::SurvivorChosen& record);
   Status Add(const record::PartitionBegunAnew& record);
   Status Add(const record::MetadataRecovered& record);
-  Status Add(const record::BalancingChanged& record);
   // In access.cc.
   Status Add(const record::Subject& record);
   Status Add(const record::SubjectRemoved& record);
@@ -74,6 +77,9 @@ class ImageBuilder {
   // In tiered_topics.cc.
   Status Add(const record::StoreTokenChanged& record);
   Status Add(const record::StoreCleanupChanged& record);
+
+  static Status DoesNotFit(std::string message) { return Status(Reason::kReplicaFaulted, std::move(message)); }
+  static std::string Number(uint64_t value) { return std::to_string(value); }
 
   // Another name, perhaps in another namespace, which has to be free.
   Status Rename(Topic* topic, TopicName name);

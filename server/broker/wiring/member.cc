@@ -22,8 +22,6 @@ namespace {
 
 // Leaders that should be elsewhere are looked for four times a second.
 constexpr raft::Tick kBalanceTicks = 5;
-// A leadership of the metadata that could not be handed over is tried again after 5 s: meanwhile nothing is decided.
-constexpr raft::Tick kLeaveMetadataTicks = 100;
 // What is still led a second after it was handed over, by a node that stops, is handed over once more.
 constexpr raft::Tick kHandOverAgainTicks = 20;
 // What disks will do is thought about every 10 s, as soon as sizes of logs are told anew.
@@ -197,7 +195,7 @@ Member::Member(const BrokerOptions& options, const BrokerSurroundings& around, s
       access_services_{MakeLoginCalls(ContextOfAccess()), MakeSecurityCalls(ContextOfAccess()), MakeQuotaReports(ContextOfAccess()),
                        MakeAuditCalls(ContextOfAccess())},
       disk_(options.disk, around.store, around.clock, options.disk_space),
-      balancer_(self_, {}),
+      transfers_(Context()),
       followed_(machine_.image()) {
   dispatcher_.set_transaction_coordinators(transaction_calls_.coordinators());
   RegisterMakeCoordinators(board_, decisions_, machine_);
@@ -517,49 +515,8 @@ void Member::Tick() {
     replicas_.ForEachOpen([](GroupId, partition::Partition& partition) { partition.HurryRetention(); });
   }
   if (host_.now() % kForecastTicks == 0) forecasts_ = ForecastDisks(image(), controller_.reports(), controller_.growth());
-  if (host_.now() % kBalanceTicks == 0 && !stopping_) Balance();
-  if (host_.now() % kHandOverAgainTicks == 0 && stopping_) HandOver();
-}
-
-// Hands over what others should lead, and are ready to.
-void Member::Balance() {
-  const metadata::Node* node = image().FindNode(self_);
-  const bool unfit = !disk_.fitness().fit();
-  const bool stays = !unfit && (node == nullptr || node->mode == metadata::NodeMode::kActive);
-  ShowReluctance(unfit);
-  FindLeadershipsToTransfer(stays);
-  std::vector<metadata::LedGroup> led;
-  for (const GroupId group : to_transfer_.groups) {
-    const raft::RaftCore* core = host_.Find(group);
-    if (core != nullptr && core->role() == raft::Role::kLeader) led.push_back({.group = group, .caught_up = VotersNear(*core)});
-  }
-  for (const metadata::LeaderTransfer& transfer : balancer_.Next(image(), led, {.now = host_.now(), .unfit = unfit})) {
-    const Status begun = host_.TransferLeadership(transfer.group, transfer.to);
-    LOG(INFO) << "leader_goes group=" << transfer.group << " to=" << transfer.to << " status=" << begun;
-  }
-  if (!stays) LeaveMetadata();
-}
-
-void Member::FindLeadershipsToTransfer(bool stays) {
-  const bool unchanged = to_transfer_.leaders_sequence == leaders_.sequence() && to_transfer_.metadata_version == image().version;
-  // A node that gives up its leaderships also transfers those that the leader table does not show, because nothing commits in them.
-  if (unchanged && stays && to_transfer_.stays) return;
-  to_transfer_ = {.leaders_sequence = leaders_.sequence(), .metadata_version = image().version, .stays = stays, .groups = {}};
-  replicas_.ForEachOpen([&](GroupId group, const partition::Partition&) {
-    const raft::RaftCore* core = host_.Find(group);
-    if (core == nullptr || core->role() != raft::Role::kLeader) return;
-    const metadata::Partition* partition = image().FindPartition(group);
-    if (partition != nullptr && (!stays || partition->preferred_leader != self_)) to_transfer_.groups.push_back(group);
-  });
-  std::sort(to_transfer_.groups.begin(), to_transfer_.groups.end());
-}
-
-// Its replicas let others be elected first. Again and again while it lasts: some are opened meanwhile.
-void Member::ShowReluctance(bool reluctant) {
-  if (!std::exchange(reluctant_, reluctant) && !reluctant) return;
-  const uint32_t priority = reluctant ? raft::kPriorityReluctant : raft::kPriorityNormal;
-  replicas_.ForEachOpen([&](GroupId group, const partition::Partition&) { host_.SetPriority(group, priority); });
-  host_.SetPriority(metadata::kMetadataGroup, priority);
+  if (host_.now() % kBalanceTicks == 0 && !stopping_) transfers_.Balance(!disk_.fitness().fit());
+  if (host_.now() % kHandOverAgainTicks == 0 && stopping_) transfers_.HandOver();
 }
 
 std::vector<std::string> Member::Warnings() const {
@@ -574,42 +531,6 @@ std::vector<std::string> Member::Warnings() const {
   return warnings;
 }
 
-// Others that vote, answer, and have, or are about to have, everything; the nearest first.
-std::vector<ReplicaId> Member::VotersNear(const raft::RaftCore& core) const {
-  std::vector<ReplicaId> near;
-  std::vector<raft::ReplicaStatus> replicas = core.status().replicas;
-  std::stable_sort(replicas.begin(), replicas.end(), [](const auto& a, const auto& b) { return a.lag < b.lag; });
-  for (const raft::ReplicaStatus& replica : replicas) {
-    const bool answers = replica.last_active + options_.core.election_ticks > host_.now();
-    const bool has_it = replica.state == raft::ProgressState::kReplicate && replica.lag <= flotilla::limits::kPromotionLagEntriesMax;
-    if (replica.voter && answers && has_it) near.push_back(replica.id);
-  }
-  return near;
-}
-
-// Of those, the ones on nodes that take leaderships.
-std::vector<ReplicaId> Member::HeirsOf(const raft::RaftCore& core) const {
-  std::vector<ReplicaId> heirs = VotersNear(core);
-  std::erase_if(heirs, [this](const ReplicaId& heir) {
-    const metadata::Node* node = image().FindNode(heir.node);
-    return node == nullptr || !node->takes_leaders();
-  });
-  return heirs;
-}
-
-// A node that leads nothing else does not lead the metadata either, if another one can.
-void Member::LeaveMetadata() {
-  const raft::RaftCore* core = host_.Find(metadata::kMetadataGroup);
-  if (core == nullptr || !core->leads_surely() || leave_metadata_at_ > host_.now()) return;
-  const std::vector<ReplicaId> heirs = HeirsOf(*core);
-  if (heirs.empty()) return;
-  leave_metadata_at_ = host_.now() + kLeaveMetadataTicks;
-  // Another one each time: who does not take it may not be able to.
-  const ReplicaId heir = heirs[leave_metadata_at_ / kLeaveMetadataTicks % heirs.size()];
-  const Status begun = host_.TransferLeadership(metadata::kMetadataGroup, heir);
-  LOG(INFO) << "metadata_leader_goes to=" << heir << " status=" << begun;
-}
-
 // --- The end
 
 void Member::BeginShutdown() {
@@ -620,32 +541,7 @@ void Member::BeginShutdown() {
   for (const auto& [id, subscription] : subscriptions_) subscription->End(stopping);
   for (const auto& [number, watch] : watches_) watch->End(stopping);
   lock_calls_.EndAll(stopping);
-  HandOver();
-}
-
-void Member::HandOver() {
-  const auto hand_over = [this](GroupId group) {
-    const raft::RaftCore* core = host_.Find(group);
-    if (core == nullptr || core->role() != raft::Role::kLeader) return;
-    host_.SetPriority(group, raft::kPriorityNever);
-    const std::vector<ReplicaId> heirs = HeirsOf(*core);
-    const ReplicaId heir = heirs.empty() ? kNoReplica : heirs[handed_over_ % heirs.size()];
-    const Status begun = host_.TransferLeadership(group, heir);
-    VLOG(1) << "handing_over group=" << group << " status=" << begun;
-  };
-  replicas_.ForEachOpen([&](GroupId group, const partition::Partition&) { hand_over(group); });
-  hand_over(metadata::kMetadataGroup);
-  ++handed_over_;
-}
-
-bool Member::leads_nothing() const {
-  const auto leads_others = [this](GroupId group) {
-    const raft::RaftCore* core = host_.Find(group);
-    return core != nullptr && core->role() == raft::Role::kLeader && core->configuration().voters.size() > 1;
-  };
-  bool leads = leads_others(metadata::kMetadataGroup);
-  replicas_.ForEachOpen([&](GroupId group, const partition::Partition&) { leads |= leads_others(group); });
-  return !leads;
+  transfers_.HandOver();
 }
 
 // --- Views

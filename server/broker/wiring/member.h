@@ -25,6 +25,7 @@
 #include "server/broker/calls/topic_calls.h"
 #include "server/broker/cluster/catch_up.h"
 #include "server/broker/cluster/cluster_clock.h"
+#include "server/broker/cluster/leadership_transfers.h"
 #include "server/broker/cluster/membership_calls.h"
 #include "server/broker/cluster/replica_mover.h"
 #include "server/broker/data/fetch_session.h"
@@ -45,7 +46,6 @@
 #include "server/broker/tier/tier_service.h"
 #include "server/broker/transactions/transaction_calls.h"
 #include "server/broker/wiring/options.h"
-#include "server/metadata/leader_balance.h"
 
 namespace flotilla::broker {
 
@@ -152,7 +152,7 @@ class Member final : private metadata::MetadataListener, private LeaderListener,
 
   // --- the end: streams end with SHUTTING_DOWN, and others take over what is led here.
   void BeginShutdown();
-  bool leads_nothing() const;
+  bool leads_nothing() const { return transfers_.leads_nothing(); }
   bool audits() const { return audit_writer_->busy(); }
 
   MemberCounters counters() const;
@@ -169,14 +169,7 @@ class Member final : private metadata::MetadataListener, private LeaderListener,
   void Confirm();
   void LookForSelf();
   void SetPeers();
-  void Balance();
-  void FindLeadershipsToTransfer(bool stays);
-  void ShowReluctance(bool reluctant);
-  void LeaveMetadata();
   std::vector<std::string> Warnings() const;
-  std::vector<ReplicaId> VotersNear(const raft::RaftCore& core) const;
-  std::vector<ReplicaId> HeirsOf(const raft::RaftCore& core) const;
-  void HandOver();
 
   // metadata::MetadataListener: inside of group 0.
   void OnImage(const metadata::Shared<metadata::Image>& before, const metadata::Shared<metadata::Image>& after) override;
@@ -243,21 +236,11 @@ class Member final : private metadata::MetadataListener, private LeaderListener,
   const std::unique_ptr<AuditWriter> audit_writer_;
   const std::array<std::unique_ptr<CallService>, 4> access_services_;
   DiskWatch disk_;
-  metadata::LeaderBalancer balancer_;
-  // The groups that this node leads and should not. Finding them visits every replica, so they are kept until an input changes.
-  struct ToTransfer {
-    uint64_t leaders_sequence = 0;
-    LogIndex metadata_version;
-    bool stays = false;
-    std::vector<GroupId> groups;  // sorted
-  };
-  ToTransfer to_transfer_;
+  LeadershipTransfers transfers_;
   std::vector<DiskForecast> forecasts_;
-  bool reluctant_ = false;  // its replicas are, as of the last look
 
   metadata::Shared<metadata::Image> followed_;
   bool follow_posted_ = false;
-  raft::Tick leave_metadata_at_ = 0;
   bool confirming_ = false;
   raft::Tick confirm_at_ = 0;
   std::vector<Peer> peers_;
@@ -270,7 +253,6 @@ class Member final : private metadata::MetadataListener, private LeaderListener,
   std::map<uint64_t, MetadataWatch*> watches_;  // in the order of their coming
   std::set<uint64_t> syncing_;                  // fetches that wait for the metadata
   bool stopping_ = false;
-  size_t handed_over_ = 0;                // how often, since it stops
   raft::Tick open_again_ = raft::kNever;  // group 0 could not be made
 };
 
