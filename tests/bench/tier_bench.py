@@ -99,10 +99,16 @@ def read_steadily(cluster, topic, seconds):
         offset = client.fetch(topic, offset=offset, max_bytes=4 << 20).next_offset
 
 
+def share_of_footers(folder):
+    paths = list(folder.rglob("*.log"))
+    return sum(int.from_bytes(path.read_bytes()[-12:-8], "little") for path in paths) / sum(path.stat().st_size for path in paths)
+
+
 def with_directory(stack, folder):
     cluster = start_cluster(stack.enter_context, 3, tier_settings(folder, object_size="32MiB"), unused=1)
     fill(cluster, "local")
     fill(cluster, "cold", *TIERED)
+    report("footers in the store, MB per TB", f"{1e6 * share_of_footers(folder):.0f}")
     local, cold = alternate(lambda: read_mb_per_s(cluster, "local"), lambda: read_mb_per_s(cluster, "cold"))
     report("cold read from a directory, MB/s; relative to the local log", f"{cold:.0f}; {cold / local:.2f}")
     run(cluster, "topic", "create", "busy", "-p", 1, *TIERED)

@@ -66,6 +66,17 @@ TEST_F(TierObjectsTest, TheManifestFoldsAndStillLeadsToEveryObject) {
   EXPECT_TRUE(*Manifest::Decode(&in) == log_.manifest);
 }
 
+TEST(TierManifestTest, ThreeLevelsAreUnder32KiB) {
+  References references;
+  for (uint64_t i = 0; i < uint64_t{3} * 127; ++i) references.emplace_back().extent.end = Offset{i + 1};
+  Manifest manifest;
+  manifest.Apply({.expected_end = {}, .from = {}, .references = references, .end = {.offset = Offset{references.size()}}});
+  ASSERT_EQ(manifest.references().size(), references.size());
+  std::string encoded;
+  manifest.EncodeTo(&encoded);
+  EXPECT_LT(encoded.size(), 32 * 1024U);
+}
+
 TEST_F(TierObjectsTest, AChangeForAnotherEndAndAnEvictionBeyondTheUploadsAreIgnored) {
   const ManifestChange stale = log_.manifest.ChangeForUpload(log_.Build(5).reference);
   log_.Upload(3);
