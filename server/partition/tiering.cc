@@ -105,6 +105,8 @@ bool Tiering::UploadDue() {
 void Tiering::Upload() {
   const PartitionMachine& machine = context_.machine;
   tier::RemoteLog& remote = *context_.around.remote;
+  const tier::References& references = machine.manifest().references();
+  const Term previous_term = references.empty() ? Term{} : references.back().object.term;
   UploadStart start{.manifest = machine.manifest(), .end = UploadEnd(), .applied_bytes = machine.applied_bytes(), .time = now()};
   UploadJob job{.log = &context_.around.log,
                 .group = context_.around.group,
@@ -116,7 +118,7 @@ void Tiering::Upload() {
                 .bytes_before = machine.manifest().uploaded_end().bytes_before,
                 .object_bytes = remote.options().object_bytes,
                 .block_bytes = remote.options().block_bytes,
-                .footer = {.object = {.term = leading_.term, .random = remote.NewObjectNumber()},
+                .footer = {.object = {.term = previous_term, .random = remote.NewObjectNumber()},
                            .topic = context_.config.tiering->topic,
                            .log_start = machine.log_start(),
                            .groups = machine.manifest().GroupsToFold(remote.options().group_size)}};

@@ -194,6 +194,7 @@ void ObjectBuilder::AddBatch(const storage::Entry& entry, int64_t append_ms, boo
                       .first_append_ms = append_ms,
                       .last_append_ms = append_ms};
   bytes_before_ = extent.bytes_end();
+  last_term_ = header.term;
   if (blocks_.empty() || blocks_.back().size + entry.bytes() > block_bytes_) {
     blocks_.push_back({.extent = extent, .position = content_.size()});
   } else {
@@ -215,6 +216,7 @@ void ObjectBuilder::Append(const storage::Entry& entry) {
 }
 
 BuiltObject ObjectBuilder::Finish(Footer footer) && {
+  footer.object.term = std::max(footer.object.term, last_term_);
   footer.blocks = std::move(blocks_);
   footer.aborted = std::move(aborted_);
   const size_t position = content_.size();

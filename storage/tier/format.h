@@ -100,7 +100,8 @@ class ObjectBuilder {
   void AddGap(const storage::Entry& gap) { gaps_.push_back(gap); }
   void AddBatch(const storage::Entry& entry, int64_t append_ms, bool aborted);
   size_t size() const { return content_.size(); }
-  // `footer` has all that does not follow from the entries, and groups without this object. At least one batch was added.
+  // `footer` has all that does not follow from the entries, and groups without this object. Its term is raised to the last batch's.
+  // At least one batch was added.
   BuiltObject Finish(Footer footer) &&;
 
  private:
@@ -108,6 +109,7 @@ class ObjectBuilder {
 
   uint64_t bytes_before_;
   const size_t block_bytes_;
+  Term last_term_;
   std::string content_;
   std::vector<storage::Entry> gaps_;
   std::vector<Block> blocks_;

@@ -14,7 +14,8 @@
 
 namespace flotilla::tier {
 
-// An object has the offsets [first, end), and was uploaded by the leader of `term`.
+// An object has the offsets [first, end). `term` is that of its last batch, so that terms never fall along one history, whichever leader
+// uploads a range, and however often.
 struct ObjectId {
   Offset first;
   Offset end;

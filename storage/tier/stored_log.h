@@ -14,7 +14,7 @@ struct StoredObject {
   ObjectId id;
   uint64_t size_bytes = 0;
 
-  // Higher for a later upload.
+  // Higher for later records.
   auto rank() const { return std::tuple(id.term, id.end, id.random); }
 };
 
@@ -31,7 +31,7 @@ struct StoredLog {
   Offset end;
   std::vector<LogPiece> pieces = {};      // ascending
   std::vector<OffsetRange> lost = {};     // between `start` and `end`, and in no piece
-  std::vector<StoredObject> unused = {};  // trimmed, or uploaded again by a later leader
+  std::vector<StoredObject> unused = {};  // trimmed, or uploaded again
 };
 
 // At each offset it takes the object of the highest term, and never one of a lower term than before. So it does not mix the histories

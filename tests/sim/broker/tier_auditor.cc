@@ -100,7 +100,6 @@ void TierAuditor::Observe(Log& log, const std::string& folder, const partition::
   const State state{.manifest = replica.manifest(), .log_start = replica.log_start()};
   const auto known = log.states.emplace(replica.status().applied, state).first;
   log.stable_end = std::max(log.stable_end, replica.last_stable_offset());
-  log.highest_uploaded_end = std::max(log.highest_uploaded_end, state.manifest.uploaded_end().offset);
   if (known->second != state) {
     world_.verdict().Violated("replicas at one index have one manifest and log start", folder, " at index ", known->first,
                               " has log starts ", state.log_start, " and ", known->second.log_start, ", uploaded ends ",
@@ -124,6 +123,7 @@ void TierAuditor::OnPut(const std::string& name, const Bytes& content) {
   Result<std::vector<storage::Entry>> entries = footer.ok() ? objects.ReadBlocks(*id, footer->blocks) : footer.status();
   if (!entries.ok()) return world_.verdict().Violated("an upload is readable", entries.status());
   if (!footer->groups.empty()) world_.tally().Add("manifest folded");
+  if (id->term != entries->back().header.term) world_.verdict().Violated("an object has the term of its last batch", name);
   const auto log = logs_.find(folder);
   if (log == logs_.end()) return;
   if (id->end > log->second.stable_end && world_.moves().newest()->topics.Contains(*Uuid::FromText(name.substr(name.find('/') + 1, 36)))) {
@@ -196,12 +196,7 @@ void TierAuditor::CheckRestore(const Log& log, const std::string& folder) {
   const tier::StoredLog restored = tier::AssembleLog(objects, start);
   const State& state = log.newest();
   const Offset evicted_end = state.manifest.local_start().offset;
-  // After a rewind, a newer term's uploads supersede the older ones that follow them, until it has uploaded those again.
-  const auto awaits_upload = [&](const tier::OffsetRange& hole) {
-    return hole.first >= state.manifest.uploaded_end().offset && hole.end <= log.highest_uploaded_end;
-  };
-  if (!std::ranges::all_of(restored.lost, awaits_upload) || restored.start > state.log_start ||
-      (evicted_end > state.log_start && restored.end < evicted_end)) {
+  if (!restored.lost.empty() || restored.start > state.log_start || (evicted_end > state.log_start && restored.end < evicted_end)) {
     std::string files;
     for (const objects::ObjectInfo& info : *listed) files += "\n  " + info.name.substr(folder.size());
     world_.verdict().Violated("a restore is a prefix of the log", folder, " gives [", restored.start, ", ", restored.end, ") with ",

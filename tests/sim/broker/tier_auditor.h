@@ -28,7 +28,6 @@ class TierAuditor final : public Client {
   struct Log {
     std::map<LogIndex, State> states;
     Offset stable_end;
-    Offset highest_uploaded_end;
     Offset checked_end;  // of the manifest's objects
     // By base offset: the checksum of each uploaded batch, and whether it is aborted.
     std::map<Offset, std::pair<uint32_t, bool>> uploaded;
