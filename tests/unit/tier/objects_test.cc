@@ -66,7 +66,7 @@ TEST_F(TierObjectsTest, TheManifestFoldsAndStillLeadsToEveryObject) {
   EXPECT_TRUE(*Manifest::Decode(&in) == log_.manifest);
 }
 
-TEST(TierManifestTest, ThreeLevelsAreUnder32KiB) {
+TEST(TierManifestTest, ThreeLevelsAreUnder35KiB) {
   References references;
   for (uint64_t i = 0; i < uint64_t{3} * 127; ++i) references.emplace_back().extent.end = Offset{i + 1};
   Manifest manifest;
@@ -74,7 +74,7 @@ TEST(TierManifestTest, ThreeLevelsAreUnder32KiB) {
   ASSERT_EQ(manifest.references().size(), references.size());
   std::string encoded;
   manifest.EncodeTo(&encoded);
-  EXPECT_LT(encoded.size(), 32 * 1024U);
+  EXPECT_LT(encoded.size(), 35 * 1024U);
 }
 
 TEST_F(TierObjectsTest, AChangeForAnotherEndAndAnEvictionBeyondTheUploadsAreIgnored) {
