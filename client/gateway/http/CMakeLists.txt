@@ -40,6 +40,7 @@ add_custom_command(
 
 # A library of its own, so that a change to the console recompiles one small file.
 flotilla_library(flotilla_console_files SOURCES console_files.cc HEADERS none)
+set_target_properties(flotilla_console_files PROPERTIES CXX_COMPILER_LAUNCHER "") # ccache does not see the embedded files change
 add_dependencies(flotilla_console_files flotilla_console_bundle)
 target_compile_definitions(flotilla_console_files PRIVATE FLOTILLA_CONSOLE_DIR="${FLOTILLA_CONSOLE_DIR}"
                                                           FLOTILLA_API_DESCRIPTORS="${api_descriptors}")

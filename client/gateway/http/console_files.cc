@@ -1,4 +1,3 @@
-// ccache:disable, because a compiler cache does not see the embedded files change.
 #include "client/gateway/http/console_files.h"
 
 #include <cstddef>
