@@ -7,13 +7,14 @@ readonly BUILD_PACKAGES=(cmake ninja-build clang-22 ccache librocksdb-dev libgoo
   protobuf-compiler protobuf-compiler-grpc libprotobuf-dev libprotoc-dev libgrpc++-dev libcli11-dev
   nlohmann-json3-dev libyaml-cpp-dev libcpp-httplib-dev libre2-dev libssl-dev
   libgoogle-perftools-dev libboost-dev liblz4-dev libsnappy-dev libzstd-dev zlib1g-dev libcurl4-openssl-dev librdkafka-dev
+  libjose-dev libjansson-dev
   esbuild node-react node-react-dom node-chart.js) # the web console; Debian's React depends on nodejs
 # shellcheck disable=SC2034
 readonly PYTHON_PACKAGES=(python3-grpcio python3-protobuf)
 # nginx is left out: its package would start a server. The test behind nginx is skipped without it.
 # shellcheck disable=SC2034
 readonly TEST_PACKAGES=("${BUILD_PACKAGES[@]}" "${PYTHON_PACKAGES[@]}" libgtest-dev libgmock-dev libbenchmark-dev mold patch procps kcat
-  python3-confluent-kafka curl chromium-driver python3-selenium)
+  python3-confluent-kafka python3-jwt python3-cryptography curl chromium-driver python3-selenium)
 # shellcheck disable=SC2034
 readonly LINT_PACKAGES=(git shellcheck flake8 mypy python3-typeshed clang-format-22
   node-typescript node-csstype node-prop-types)

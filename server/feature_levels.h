@@ -59,6 +59,7 @@ inline constexpr Feature kKeyOrderAcrossPartitions{9, "A queue keeps the order p
 inline constexpr Feature kRevisionMin{9, "The setting revision_min: fencing tokens and revisions grow across a restore or a promotion."};
 inline constexpr Feature kSelfHealing{9, "The settings replace_wiped_nodes, replace_dead_nodes_ms and balance_on_join."};
 inline constexpr Feature kTieredStorage{9, "Tiered storage and its settings."};
+inline constexpr Feature kIdentityProviders{9, "Identity providers and their users."};
 
 // Every feature, ordered by level.
 inline constexpr std::array kAll = {kBase,
@@ -94,7 +95,8 @@ inline constexpr std::array kAll = {kBase,
                                     kKeyOrderAcrossPartitions,
                                     kRevisionMin,
                                     kSelfHealing,
-                                    kTieredStorage};
+                                    kTieredStorage,
+                                    kIdentityProviders};
 
 inline constexpr uint32_t kLowestLevel = kAll.front().level;
 inline constexpr uint32_t kHighestLevel = kAll.back().level;

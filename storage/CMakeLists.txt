@@ -1,5 +1,5 @@
 # base and log hold the vocabulary and the contracts; rocks and memory are the two implementations; tls has keys and
-# certificates; objects reaches object stores, and tier has the formats of tiered storage.
+# certificates; objects reaches object stores, oidc identity providers, and tier has the formats of tiered storage.
 # Only rocks sees RocksDB, and nobody through its headers.
 flotilla_library(
   flotilla_base
@@ -21,6 +21,7 @@ add_subdirectory(tls)
 if(NOT FLOTILLA_CLIENT_ONLY)
   add_subdirectory(memory)
   add_subdirectory(objects)
+  add_subdirectory(oidc)
   add_subdirectory(rocks)
   add_subdirectory(tier)
 endif()

@@ -15,6 +15,8 @@ flotilla_library(
     access/audit_writer.cc
     access/login_calls.cc
     access/other_nodes.cc
+    access/provider_calls.cc
+    access/provider_logins.cc
     access/quota_reports.cc
     access/security_calls.cc
     calls/cluster_calls.cc

@@ -31,6 +31,7 @@
 #include "server/rpc/peer/peer_network.h"
 #include "server/rpc/peer/peer_server.h"
 #include "storage/base/random.h"
+#include "storage/oidc/curl_http.h"
 #include "storage/rocks/posix_file.h"
 #include "storage/rocks/rocks_store.h"
 
@@ -113,6 +114,8 @@ class RunningNode final : public Daemon {
   raft::ThreadExecutor readers_{"readers"};
   raft::ThreadExecutor workers_{"workers"};
   raft::ThreadExecutor passwords_{"passwords"};
+  raft::ThreadExecutor providers_{"providers"};
+  std::atomic<bool> providers_stopping_ = false;
   std::unique_ptr<storage::RocksStore> store_;
   std::optional<FailureNote> failure_note_;  // once the directory is open
   std::string admin_reset_;
@@ -156,6 +159,7 @@ Status RunningNode::Open(const std::function<void(const std::string&)>& progress
   readers_.Start();
   workers_.Start();
   passwords_.Start();
+  providers_.Start();
   FLOTILLA_RETURN_IF_ERROR(StartBroker());
   progress("starting: opening the ports");
   return StartServers();
@@ -218,6 +222,7 @@ broker::BrokerOptions RunningNode::BrokerOptionsOf() const {
                   .reserve_bytes = config_.storage.disk_reserve_bytes};
   options.access = {.encrypts = config_.tls.mode != config::TlsMode::kOff,
                     .demands_identity = security_->client_port().identity_demanded,
+                    .provider_http = oidc::CurlHttp([this] { return providers_stopping_.load(); }),
                     .admin_reset = admin_reset_,
                     .on_admin_reset = [this] { ForgetAdminReset(config_.node.data_dir); }};
   options.disk_space = [this] { return Disk(); };
@@ -244,6 +249,7 @@ Status RunningNode::StartBroker() {
                                                                         .network = *network_,
                                                                         .clock = clock_,
                                                                         .passwords = &passwords_,
+                                                                        .providers = &providers_,
                                                                         .tier = tier_ ? &tier_->surroundings() : nullptr},
                                              Random(Seed()));
   sink_.Set(*broker_);
@@ -343,6 +349,8 @@ void RunningNode::Stop(Duration grace, const std::function<bool()>& hurry) {
   if (network_ != nullptr) network_->Stop();
   if (ticker_ != nullptr) ticker_->Stop();
   if (tier_) tier_->Stop();
+  providers_stopping_ = true;
+  providers_.Stop();
   passwords_.Stop();
   workers_.Stop();
   readers_.Stop();

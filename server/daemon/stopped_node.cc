@@ -137,6 +137,7 @@ void ShowMetadata(const storage::Entry& entry, const Talk& talk) {
   for (metadata::Record record : batch->records()) {
     // Dumps are sent around, and tokens can be made with these keys.
     if (record.subject_changed().has_password()) record.mutable_subject_changed()->mutable_password()->Clear();
+    if (record.subject_changed().has_login()) record.mutable_subject_changed()->mutable_login()->clear_token_key();
     talk.out << "    " << metadata::RecordName(record) << ' ' << record.ShortDebugString() << '\n';
   }
 }

@@ -9,6 +9,7 @@
 #include "server/security/changes.h"
 #include "server/security/hashed_passwords.h"
 #include "server/security/limits.h"
+#include "server/security/providers.h"
 #include "storage/base/base64.h"
 #include "storage/tls/digests.h"
 
@@ -19,7 +20,7 @@ constexpr size_t kImportedHashBytes = 32;
 
 Status CheckSubjectName(const std::string& name, const std::string& field) {
   if (name == kEverybody) return {};
-  return CheckName(IsUser(name) ? name : name.substr(kRolePrefix.size()), field);
+  return IsUser(name) ? CheckUserName(name, field) : CheckName(name.substr(kRolePrefix.size()), field);
 }
 
 Status ImportUserFields(const v1::ExportedSubject& exported, const SecretSource& secrets, Subject* user) {
@@ -53,10 +54,14 @@ Result<Subject> ImportSubject(const v1::ExportedSubject& exported, const SecretS
   }
   FLOTILLA_RETURN_IF_ERROR(ApplyQuota(exported.quota(), &subject));
   if (name.starts_with(kRolePrefix) && !subject.limits().empty()) return InvalidField("quota", "is set for the role " + Quoted(name));
-  if (IsUser(name)) {
+  if (IsUser(name) && ProviderNameOf(name).empty()) {
     FLOTILLA_RETURN_IF_ERROR(ImportUserFields(exported, secrets, &subject));
   } else if (exported.has_password() || exported.has_password_sha512() || !exported.keys().empty() || !exported.roles().empty()) {
-    return InvalidField("subject", Quoted(name) + " is not a user, so it has no password, keys or roles");
+    return InvalidField("subject", Quoted(name) + " is not a local user, so it has no password, keys or roles");
+  }
+  if (!ProviderNameOf(name).empty() && !exported.provider_subject().empty()) {
+    FLOTILLA_RETURN_IF_ERROR(CheckBytes("provider_subject", exported.provider_subject(), 1, limits::kProviderSettingBytesMax));
+    subject.mutable_login()->set_subject(exported.provider_subject());
   }
   return subject;
 }
@@ -76,11 +81,19 @@ void KeepTokenKey(const Subject& existing, Subject* imported) {
   if (same.SerializeAsString() == existing.password().SerializeAsString()) *imported->mutable_password() = std::move(same);
 }
 
+// So do those of a provider's user, unless its name passes to another subject.
+void KeepLogin(const Subject& existing, Subject* imported) {
+  if (!existing.has_login() || (imported->has_login() && imported->login().subject() != existing.login().subject())) return;
+  *imported->mutable_login() = existing.login();
+  *imported->mutable_roles() = existing.roles();
+}
+
 void PlanSubjectImport(Subject subject, const AccessImport& request, const std::string& caller, const metadata::Image& image,
                        ImportPlan* plan) {
   const std::string name = subject.name();
   DropUnsupportedKeys(image, &subject);
   if (const Subject* existing = FindSubject(image, name); existing != nullptr) {
+    KeepLogin(*existing, &subject);
     const bool differs = ContentOf(*existing) != ContentOf(subject);
     if (name == caller || request.keep_existing) {
       if (differs) plan->response.add_skipped_subjects(name);
@@ -114,6 +127,10 @@ v1::ExportedSubject ExportSubject(const Subject& subject) {
   v1::ExportedSubject exported;
   exported.set_subject(subject.name());
   for (const SubjectGrant& grant : subject.grants()) *exported.add_grants() = DescribeGrant(grant);
+  if (!subject.limits().empty()) *exported.mutable_quota() = DescribeQuota(subject);
+  exported.set_origin_cluster_id(subject.origin_cluster_id());
+  exported.set_provider_subject(subject.login().subject());
+  if (!ProviderNameOf(subject.name()).empty()) return exported;
   for (const std::string& role : subject.roles()) exported.add_roles(role.substr(kRolePrefix.size()));
   ExportPassword(subject, &exported);
   for (const HashedKey& hashed : subject.keys()) {
@@ -122,16 +139,14 @@ v1::ExportedSubject ExportSubject(const Subject& subject) {
     key.set_hash(hashed.hash());
     key.set_create_time_ms(hashed.created_at_ms());
   }
-  if (!subject.limits().empty()) *exported.mutable_quota() = DescribeQuota(subject);
   exported.set_create_time_ms(subject.created_at_ms());
-  exported.set_origin_cluster_id(subject.origin_cluster_id());
   return exported;
 }
 
 std::string AccessFingerprint(const metadata::Image& image) {
   std::string hashes;
   image.subjects.ForEach([&hashes](const std::string&, const metadata::Shared<Subject>& subject) {
-    hashes += tls::Sha256(ExportSubject(*subject).SerializeAsString());
+    if (IsConfigured(*subject)) hashes += tls::Sha256(ExportSubject(*subject).SerializeAsString());
   });
   return ToBase64(tls::Sha256(hashes));
 }
@@ -161,6 +176,7 @@ Result<AccessImport> ParseAccessImport(const v1::ImportAccessRequest& request, c
 Result<ImportPlan> PlanAccessImport(const AccessImport& request, const std::string& caller, const metadata::Image& image) {
   FLOTILLA_RETURN_IF_ERROR(metadata::CheckLevel("ImportAccess", feature::kAccessExport.level, image));
   for (const Subject& subject : request.subjects) {
+    if (!ProviderNameOf(subject.name()).empty()) FLOTILLA_RETURN_IF_ERROR(CheckProvidersSupported(image));
     for (const SubjectGrant& grant : subject.grants()) FLOTILLA_RETURN_IF_ERROR(CheckGrantSupported(grant, image));
   }
   ImportPlan plan;

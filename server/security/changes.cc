@@ -15,6 +15,7 @@
 #include "server/security/identity.h"
 #include "server/security/impersonation.h"
 #include "server/security/limits.h"
+#include "server/security/providers.h"
 
 namespace flotilla::security {
 namespace {
@@ -44,13 +45,18 @@ ChangeAccess Once(const Request& request, decltype(ChangeAccess::decide) decide)
   return change;
 }
 
-enum class Whom : uint8_t { kUser, kUserOrEverybody, kAnySubject };
+enum class Whom : uint8_t { kLocalUser, kUserOrEverybody, kAnySubject };
 
 Result<Subject> CopyOf(const Image& image, const std::string& name, Whom whom) {
   const bool role = name.starts_with(kRolePrefix);
-  if ((whom == Whom::kUser && !IsUser(name)) || (whom != Whom::kAnySubject && role)) return NoSuchUser(name);
+  if ((whom == Whom::kLocalUser && !IsUser(name)) || (whom != Whom::kAnySubject && role)) return NoSuchUser(name);
+  if (whom == Whom::kLocalUser && !ProviderNameOf(name).empty()) {
+    return WrongField("user", Quoted(name) + " is a provider's user: it has no password or API key, and its roles come from its groups");
+  }
   if (const Subject* found = FindSubject(image, name)) return *found;
-  if (IsUser(name)) return NoSuchUser(name);
+  // A provider's user can get grants before its first login.
+  if (IsUser(name) && FindProvider(image, ProviderNameOf(name)) == nullptr) return NoSuchUser(name);
+  if (IsUser(name)) FLOTILLA_RETURN_IF_ERROR(CheckUserName(name, "subject"));
   if (role) FLOTILLA_RETURN_IF_ERROR(CheckName(name.substr(kRolePrefix.size()), "subject"));
   FLOTILLA_RETURN_IF_ERROR(CheckCount(image.subjects.size() + 1, limits::kSubjectsMax, "users and roles"));
   Subject subject;
@@ -162,14 +168,24 @@ Status CheckName(std::string_view name, const std::string& field) {
                                " letters, digits, '.', '_', '-' and '@'");
 }
 
+Status CheckUserName(std::string_view name, const std::string& field) {
+  if (ProviderNameOf(name).empty()) return CheckName(name, field);
+  if (IsValidUserName(name) && !name.ends_with('/')) return {};
+  return WrongField(field, Quoted(name) + " cannot be the name of a provider's user; `flotilla auth explain-token` shows the name");
+}
+
 metadata::Record Removal(const std::string& name) {
   metadata::Record out;
   out.mutable_subject_removed()->set_name(name);
   return out;
 }
 
+bool IsConfigured(const Subject& subject) {
+  return (IsUser(subject.name()) && ProviderNameOf(subject.name()).empty()) || !subject.grants().empty() || !subject.limits().empty();
+}
+
 Records RecordsOf(const Image& image, Subject subject) {
-  if (IsUser(subject.name()) || !subject.grants().empty() || !subject.limits().empty()) return {RecordOf(std::move(subject))};
+  if (IsConfigured(subject) || subject.has_login()) return {RecordOf(std::move(subject))};
   return image.subjects.Contains(subject.name()) ? Records{Removal(subject.name())} : Records{};
 }
 
@@ -245,7 +261,7 @@ ChangeAccess ChangeOf(v1::UpdateUserRequest request, const std::optional<Passwor
     FLOTILLA_RETURN_IF_ERROR(RemoveRoles(request.old_roles(), user));
     return AddRoles(image, request.new_roles(), user);
   };
-  return Once(request, Editing(request.user(), Whom::kUser, edit));
+  return Once(request, Editing(request.user(), Whom::kLocalUser, edit));
 }
 
 ChangeAccess ChangeOf(const v1::DeleteUserRequest& request) {
@@ -255,12 +271,16 @@ ChangeAccess ChangeOf(const v1::DeleteUserRequest& request) {
   });
 }
 
+ChangeAccess ChangeOf(const v1::DeleteProviderRequest& request) {
+  return Once(request, [name = request.name()](const Image& image, const Context&) { return DecideProviderDeletion(image, name); });
+}
+
 ChangeAccess ChangeOf(const v1::CreateApiKeyRequest& request, const HashedKey& key) {
   const Edit edit = [key](const Image&, const Context& context, Subject* user) {
     (*user->add_keys() = key).set_created_at_ms(context.now_ms);
     return CheckCount(static_cast<size_t>(user->keys_size()), limits::kKeysMax, "keys of one user");
   };
-  return {.decide = Editing(request.user(), Whom::kUser, edit)};
+  return {.decide = Editing(request.user(), Whom::kLocalUser, edit)};
 }
 
 ChangeAccess ChangeOf(const v1::DeleteApiKeyRequest& request) {
@@ -274,7 +294,7 @@ ChangeAccess ChangeOf(const v1::DeleteApiKeyRequest& request) {
     user->mutable_keys()->erase(at);
     return Status();
   };
-  return Once(request, Editing(request.user(), Whom::kUser, edit));
+  return Once(request, Editing(request.user(), Whom::kLocalUser, edit));
 }
 
 ChangeAccess ChangeOf(const v1::AddGrantsRequest& request) {
@@ -363,7 +383,9 @@ Result<SubjectGrant> GrantOf(const v1::Grant& grant) {
   FLOTILLA_RETURN_IF_ERROR(CheckCount(name.size(), limits::kResourceBytesMax, "bytes in the name of a resource"));
   // Denying a resource that cannot exist would silently protect nothing.
   if (!name.empty() && grant.kind() == v1::RESOURCE_KIND_TOPIC) FLOTILLA_RETURN_IF_ERROR(metadata::CheckTopicName(name));
-  if (!name.empty() && grant.kind() == v1::RESOURCE_KIND_USER) FLOTILLA_RETURN_IF_ERROR(CheckName(name, "name"));
+  if (!name.empty() && grant.kind() == v1::RESOURCE_KIND_USER && !(grant.prefix() && IsValidUserName(name))) {
+    FLOTILLA_RETURN_IF_ERROR(CheckUserName(name, "name"));
+  }
   if (!name.empty() && grant.kind() == v1::RESOURCE_KIND_PATH && name.front() != '/') {
     return WrongField("name", "the path " + Quoted(name) + " does not begin with '/'");
   }

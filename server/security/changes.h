@@ -24,6 +24,7 @@ metadata::ChangeAccess ChangeOf(const v1::UpdateAuthRequest& request, const std:
 metadata::ChangeAccess ChangeOf(v1::CreateUserRequest request, const std::optional<PasswordKeys>& password);
 metadata::ChangeAccess ChangeOf(v1::UpdateUserRequest request, const std::optional<PasswordKeys>& password);
 metadata::ChangeAccess ChangeOf(const v1::DeleteUserRequest& request);
+metadata::ChangeAccess ChangeOf(const v1::DeleteProviderRequest& request);
 metadata::ChangeAccess ChangeOf(const v1::CreateApiKeyRequest& request, const HashedKey& key);
 metadata::ChangeAccess ChangeOf(const v1::DeleteApiKeyRequest& request);
 metadata::ChangeAccess ChangeOf(const v1::AddGrantsRequest& request);
@@ -48,10 +49,14 @@ Status CheckCount(size_t count, size_t limit, const std::string& what);
 Status CheckBytes(const std::string& field, const std::string& bytes, size_t min, size_t max);
 // INVALID_ARGUMENT: not the name of a user or role.
 Status CheckName(std::string_view name, const std::string& field);
+// The same, but a provider's user is accepted too.
+Status CheckUserName(std::string_view name, const std::string& field);
 // Sets the limits that `quota` has. INVALID_ARGUMENT.
 Status ApplyQuota(const v1::Quota& quota, Subject* subject);
 metadata::Record Removal(const std::string& name);
-// Stores the subject: at most one record. A role or "*" exists only while it has content.
+// Whether an administrator has created the subject, or given it grants or a quota. Otherwise only a login has.
+bool IsConfigured(const Subject& subject);
+// Stores the subject: at most one record. A role, "*" or a provider's user exists only while it has content.
 std::vector<metadata::Record> RecordsOf(const metadata::Image& image, Subject subject);
 // Returns `records`. NO_ADMINISTRATOR: they would remove the last administrator.
 Result<std::vector<metadata::Record>> UnlessLockingOut(const metadata::Image& image, std::vector<metadata::Record> records);

@@ -31,6 +31,9 @@ std::string_view BearerIn(std::string_view authorization) {
 Result<Identity> ByBearer(const metadata::Image& image, std::string_view bearer) {
   const std::string_view name = UserIn(bearer);
   if (name.empty()) {
+    if (bearer.starts_with("eyJ")) {
+      return Stranger("a provider's token is no API key; give it as a token file (--token-file), or exchange it with LoginService.Login");
+    }
     return Stranger(
         "the metadata `authorization` holds neither an API key (flk_...) nor a token (flt_...); send \"Bearer \" and all of it");
   }
@@ -53,7 +56,8 @@ const Subject* MappedUser(const metadata::Image& image, const google::protobuf::
                           const std::vector<std::string>& names) {
   for (const std::string& rule : rules) {
     for (const std::string& name : names) {
-      if (const Subject* user = FindUser(image, Match(rule, name))) return user;
+      const Subject* user = FindUser(image, Match(rule, name));
+      if (user != nullptr && ProviderNameOf(user->name()).empty()) return user;
     }
   }
   return nullptr;
@@ -76,7 +80,7 @@ Result<Identity> Identify(const metadata::Image& image, const CallInfo& call_inf
   if (!call_info.encrypted) return Stranger("users are known over TLS only, and this connection is in plain text; connect with --ca");
   if (!call_info.authorization.empty()) return ByBearer(image, BearerIn(call_info.authorization));
   if (!call_info.certificate.empty()) return ByCertificate(image, call_info.certificate);
-  return Stranger("the call has no credentials; use an API key, a password or a certificate");
+  return Stranger("the call has no credentials; use an API key, a password or a certificate, or `flotilla login`");
 }
 
 const Subject* UserOfCertificate(const metadata::Image& image, const std::vector<std::string>& names) {

@@ -9,6 +9,7 @@
 #include "server/errors/refusal.h"
 #include "server/feature_levels.h"
 #include "server/security/limits.h"
+#include "server/security/secrets.h"
 #include "storage/base/base64.h"
 #include "storage/base/text.h"
 #include "storage/tls/digests.h"
@@ -41,7 +42,7 @@ std::string ShortDigest(std::string_view bytes) {
 
 bool HasCredential(const metadata::Image& image, const Subject& user, std::string_view id) {
   if (std::any_of(user.keys().begin(), user.keys().end(), [id](const auto& key) { return KeyCredentialId(key) == id; })) return true;
-  return (user.has_password() && PasswordCredentialId(user) == id) || CertificateCredentialId(image, user) == id;
+  return (!TokenKeyOf(user).empty() && TokenCredentialId(user) == id) || CertificateCredentialId(image, user) == id;
 }
 
 }  // namespace
@@ -55,7 +56,7 @@ Result<std::optional<GatewayClient>> ParseGatewayClient(const ImpersonationMetad
   std::optional<std::string> peer = ToPeerAddress(*address);
   if (!peer) return InvalidMetadata(kForAddress, "is " + Quoted(*address) + "; use IP:PORT, or [IP]:PORT for IPv6");
   // An empty name must be rejected: treating it as absent would apply the gateway's grants.
-  if (user && *user != kNobody && !IsValidName(*user)) {
+  if (user && *user != kNobody && !IsValidUserName(*user)) {
     return InvalidMetadata(kForUser, "is " + Quoted(*user) + "; use the name of one user, or " + std::string(kNobody));
   }
   if (credential_id && (credential_id->empty() || credential_id->size() > limits::kCredentialIdBytesMax)) {
@@ -85,7 +86,8 @@ Status CheckGatewayClient(const metadata::Image& image, const GatewayClient& cli
 std::string KeyCredentialId(const metadata::record::HashedKey& key) { return "key:" + key.key_id(); }
 
 // Every new password gets a new salt.
-std::string PasswordCredentialId(const Subject& user) {
+std::string TokenCredentialId(const Subject& user) {
+  if (user.has_login()) return "provider:" + ShortDigest(user.login().token_key());
   return "password:" + ShortDigest(user.password().salt() + user.password().sha512().salt());
 }
 

@@ -29,8 +29,8 @@ Status CheckGatewayClient(const metadata::Image& image, const GatewayClient& cli
 
 // Credential ids name the credential that a client logged in with. They reveal no secret.
 std::string KeyCredentialId(const metadata::record::HashedKey& key);
-// `user` has a password.
-std::string PasswordCredentialId(const Subject& user);
+// Of the password, or the login at a provider, that the user's tokens are issued for. `user` has one.
+std::string TokenCredentialId(const Subject& user);
 // Changes when the user is created again, and when the certificate rules change.
 std::string CertificateCredentialId(const metadata::Image& image, const Subject& user);
 

@@ -65,6 +65,27 @@ inline constexpr int64_t kTokenLifetimeMsMin = 1'000;
 inline constexpr int64_t kTokenLifetimeMsDefault = kDayMs / 24;
 inline constexpr int64_t kTokenLifetimeMsMax = 7 * kDayMs;
 
+// All providers are in one record.
+inline constexpr size_t kProvidersMax = 8;
+inline constexpr size_t kAccessSettingsBytesMax = 192 * flotilla::limits::kKiB;
+static_assert(kAccessSettingsBytesMax + 32 * flotilla::limits::kKiB <= flotilla::limits::kSnapshotChunkBytes);
+inline constexpr size_t kProviderNameBytesMax = 32;
+inline constexpr size_t kProviderSettingBytesMax = 512;
+inline constexpr size_t kRoleRulesMax = 200;
+// Logins create no user beyond this, so that an administrator can still create users and roles.
+inline constexpr size_t kSubjectsByLoginMax = kSubjectsMax - 1'000;
+// A provider's user without grants or a quota is deleted this long after its last login, which is recorded once a day.
+inline constexpr int64_t kProviderUserIdleMs = 30 * kDayMs;
+static_assert(kProviderUserIdleMs > kTokenLifetimeMsMax + kDayMs, "no valid token loses its user");
+// How far a provider's clock may be ahead. A token's expiry has no such leeway.
+inline constexpr int64_t kNotBeforeLeewayMs = 60'000;
+// The intervals between fetches of a provider's keys: normally, after a failure, and while tokens with unknown keys wait.
+inline constexpr Duration kKeyRefreshEvery = std::chrono::minutes(5);
+inline constexpr Duration kKeyRetryEvery = std::chrono::seconds(10);
+inline constexpr Duration kKeyDemandEvery = std::chrono::seconds(3);
+// Authorization codes and refresh tokens that a node has in flight. It redeems them one at a time.
+inline constexpr size_t kProviderGrantsMax = 8;
+
 // A user may exceed its rate by kBurst before it is throttled, and by kPauseMax more before its requests are rejected.
 inline constexpr Duration kBurst = std::chrono::seconds(1);
 inline constexpr Duration kPauseMax = std::chrono::seconds(5);

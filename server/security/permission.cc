@@ -10,6 +10,7 @@
 #include "server/metadata/dead_letter_topics.h"
 #include "server/metadata/deleted_topics.h"
 #include "server/security/limits.h"
+#include "storage/base/text.h"
 
 namespace flotilla::security {
 namespace {
@@ -30,6 +31,8 @@ constexpr std::array<std::string_view, 13> kActionNames = {"",
                                                            "idempotent_write",
                                                            "cluster_action"};
 constexpr std::array<std::string_view, 8> kKindNames = {"", "topic", "group", "cluster", "user", "path", "transactional_id", "queue"};
+
+constexpr std::string_view kProviderNamePunctuation = "._-@:|+";
 
 // How many dead-letter topics may lie between a topic and the sources that make it readable. It also ends a cycle.
 constexpr size_t kDeadLetterChainMax = 8;
@@ -199,11 +202,31 @@ const metadata::record::AccessSettings& SettingsOf(const Image& image) {
 
 Mode ModeOf(const Image& image) { return image.access == nullptr ? Mode::kOff : static_cast<Mode>(image.access->mode()); }
 
-bool InUse(const Image& image) { return !image.subjects.empty() || ModeOf(image) != Mode::kOff; }
+bool InUse(const Image& image) { return !image.subjects.empty() || ModeOf(image) != Mode::kOff || !SettingsOf(image).providers().empty(); }
 
 bool IsValidName(std::string_view name) {
   constexpr std::string_view kAllowed = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-@";
   return !name.empty() && name.size() <= limits::kNameBytesMax && name.find_first_not_of(kAllowed) == std::string_view::npos;
+}
+
+std::string_view ProviderNameOf(std::string_view user) {
+  const size_t slash = user.find('/');
+  return slash == std::string_view::npos ? std::string_view() : user.substr(0, slash);
+}
+
+std::string ProviderUserName(std::string_view provider, std::string_view claim) {
+  return std::string(provider) + "/" + PercentEncoded(claim, kProviderNamePunctuation);
+}
+
+bool IsValidUserName(std::string_view name) {
+  const std::string_view provider = ProviderNameOf(name);
+  if (provider.empty()) return IsValidName(name);
+  const std::string_view own = name.substr(provider.size() + 1);
+  for (size_t at = own.find('%'); at != std::string_view::npos; at = own.find('%', at + 1)) {
+    if (own.size() < at + 3 || own.substr(at + 1, 2).find_first_not_of("0123456789ABCDEF") != std::string_view::npos) return false;
+  }
+  return IsValidName(provider) && name.size() <= limits::kNameBytesMax &&
+         PercentEncoded(own, std::string(kProviderNamePunctuation) + "%") == own;
 }
 
 bool IsUser(std::string_view subject) { return subject != kEverybody && !subject.starts_with(kRolePrefix); }
@@ -287,7 +310,7 @@ std::vector<const SubjectGrant*> VisibleGrantsOf(const Image& image, std::string
 std::vector<std::string> Administrators(const Image& image) {
   std::vector<std::string> names;
   image.subjects.ForEach([&](const std::string& name, const metadata::Shared<Subject>&) {
-    if (IsAdministrator(image, name)) names.push_back(name);
+    if (ProviderNameOf(name).empty() && IsAdministrator(image, name)) names.push_back(name);
   });
   return names;
 }

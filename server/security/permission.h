@@ -70,8 +70,14 @@ Mode ModeOf(const metadata::Image& image);
 // Whether users, grants or quotas were ever configured. Until then calls are not checked.
 bool InUse(const metadata::Image& image);
 
-// Whether a user or role may have this name.
+// Whether a local user or a role may have this name.
 bool IsValidName(std::string_view name);
+// The provider of a user named "PROVIDER/NAME". Empty for a local user, whose name has no "/".
+std::string_view ProviderNameOf(std::string_view user);
+// "PROVIDER/NAME" for the value of a name claim. Different values give different names.
+std::string ProviderUserName(std::string_view provider, std::string_view claim);
+// Whether a local user or a provider's user may have this name.
+bool IsValidUserName(std::string_view name);
 bool IsUser(std::string_view subject);
 // Null: there is none.
 const Subject* FindSubject(const metadata::Image& image, std::string_view name);
@@ -92,6 +98,7 @@ bool Inherits(const Subject& user, std::string_view subject);
 // The grants that apply to the user, without duplicates, valid as long as the image. As in Explain, a denial is left out if the user may
 // not describe its resource.
 std::vector<const SubjectGrant*> VisibleGrantsOf(const metadata::Image& image, std::string_view user);
+// Local users only: a provider can take its users' roles away.
 std::vector<std::string> Administrators(const metadata::Image& image);
 
 // The permissions needed for an action on a topic that a request names by name, by id, or by both.

@@ -70,6 +70,8 @@ constexpr Rule kRules[] = {
     {"LoginService/Login", kOpen | kSecret | kUnthrottled},
     {"LoginService/Authenticate", kSecret | kUnthrottled, {kGateway}},
     {"LoginService/LoginScram", kSecret | kUnthrottled, {kGateway}},
+    {"LoginService/ListSignInProviders", kOpen | kSecret | kUnthrottled},
+    {"LoginService/ExplainToken", kOpen | kSecret | kUnthrottled},
     {"LoginService/GetIdentity", kIdentity | kUnthrottled},
 
     {"ProduceService/InitProducer", 0, {Topic(kWrite, "topic", Absent::kSome).OrOnCluster(Action::kIdempotentWrite)}},
@@ -201,6 +203,8 @@ constexpr Rule kRules[] = {
 
     {"SecurityService/GetAuth", kUnthrottled, {Cluster(kAdmin)}},
     {"SecurityService/UpdateAuth", kChange | kUnthrottled, {Cluster(kAdmin)}},
+    {"SecurityService/SetProvider", kChange | kSecret | kUnthrottled, {Cluster(kAdmin)}},
+    {"SecurityService/DeleteProvider", kChange | kUnthrottled, {Cluster(kAdmin)}},
     {"SecurityService/CreateUser", kChange | kUnthrottled, {User(kCreate).OrOnCluster(kAlter), AdminIfAny("roles")}},
     {"SecurityService/UpdateUser",
      kChange | kUnthrottled,
@@ -383,6 +387,10 @@ RequestText TextOf(const Rule& rule, std::string_view request) {
   told.had_password |= HideScramSecrets<v1::CreateUserRequest>(message.get()) || HideScramSecrets<v1::UpdateUserRequest>(message.get());
   if (auto* access = dynamic_cast<v1::ImportAccessRequest*>(message.get())) KeepOnlyNames(access);
   if (auto* queue = dynamic_cast<v1::ImportQueueRequest*>(message.get())) DropJobs(queue);
+  if (auto* set = dynamic_cast<v1::SetProviderRequest*>(message.get())) {  // a wrong file may have private keys
+    set->mutable_provider()->clear_keys();
+    set->mutable_provider()->clear_ca_certificates();
+  }
   message->DiscardUnknownFields();
   told.text = message->ShortDebugString().substr(0, limits::kAuditDetailBytesMax);  // escaped, so it can be cut anywhere
   return told;

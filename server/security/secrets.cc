@@ -45,7 +45,7 @@ PasswordKeys NewPasswordKeys(const SecretSource& source) {
   PasswordKeys keys;
   keys.set_salt(source(kSaltBytes));
   keys.set_iterations(limits::kPasswordIterations);
-  keys.set_token_key(source(kTokenKeyBytes));
+  keys.set_token_key(NewTokenKey(source));
   return keys;
 }
 
@@ -94,9 +94,15 @@ NewKey MakeKey(std::string_view user, const SecretSource& source) {
 
 std::string NewSession(const SecretSource& source) { return ToHex(source(kSessionDigits / 2)); }
 
+std::string NewTokenKey(const SecretSource& source) { return source(kTokenKeyBytes); }
+
+const std::string& TokenKeyOf(const metadata::record::Subject& user) {
+  return user.has_login() ? user.login().token_key() : user.password().token_key();
+}
+
 std::string SignToken(const Token& token, const metadata::record::Subject& user) {
   const std::string head = std::string(kTokenPrefix) + token.session + TimeDigits(static_cast<uint64_t>(token.until_ms));
-  return head + ToHex(tls::HmacSha256(user.password().token_key(), head + user.name())) + "_" + user.name();
+  return head + ToHex(tls::HmacSha256(TokenKeyOf(user), head + user.name())) + "_" + user.name();
 }
 
 std::string_view UserIn(std::string_view bearer) {
@@ -115,7 +121,7 @@ const HashedKey* KeyOf(std::string_view bearer, const metadata::record::Subject&
 
 std::optional<Token> TokenOf(std::string_view bearer, const metadata::record::Subject& user) {
   constexpr size_t kTimeAt = kTokenPrefix.size() + kSessionDigits;
-  if (!user.has_password() || !bearer.starts_with(kTokenPrefix) || bearer.size() < kTimeAt + kTimeDigits) return std::nullopt;
+  if (TokenKeyOf(user).empty() || !bearer.starts_with(kTokenPrefix) || bearer.size() < kTimeAt + kTimeDigits) return std::nullopt;
   Token token{.session = std::string(bearer.substr(kTokenPrefix.size(), kSessionDigits))};
   // Invalid digits produce a token that differs from the presented one.
   std::from_chars(bearer.data() + kTimeAt, bearer.data() + kTimeAt + kTimeDigits, token.until_ms, 16);

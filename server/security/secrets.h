@@ -52,14 +52,17 @@ struct Token {
   int64_t until_ms = 0;
 };
 std::string NewSession(const SecretSource& source);
-// `user` has a password.
+std::string NewTokenKey(const SecretSource& source);
+// Empty: the user has no password, and no login at a provider.
+const std::string& TokenKeyOf(const metadata::record::Subject& user);
+// `user` has a token key.
 std::string SignToken(const Token& token, const metadata::record::Subject& user);
 
 // The user that a key or token names, without verifying it. Empty: the text is neither.
 std::string_view UserIn(std::string_view bearer);
 // Returns null unless `bearer` is one of the user's API keys.
 const HashedKey* KeyOf(std::string_view bearer, const metadata::record::Subject& user);
-// Returns nullopt unless the token was signed for the user's current password. Does not check expiry.
+// Returns nullopt unless the token was signed with the user's current token key. Does not check expiry.
 std::optional<Token> TokenOf(std::string_view bearer, const metadata::record::Subject& user);
 
 }  // namespace flotilla::security

@@ -73,6 +73,7 @@ Warnings WarningsOf(const Image& image, const v1::UpdateUserRequest& request, st
 }
 
 Warnings WarningsOf(const Image& image, const v1::DeleteUserRequest& request, std::string_view caller) {
+  if (!ProviderNameOf(request.user()).empty()) return {"the user can log in again as long as its provider issues tokens for it"};
   Warnings warnings{"a certificate of " + Quoted(request.user()) +
                     " stays valid, and would log in as a new user of this name; if there is one, revoke it with `flotilla cert revoke`"};
   const std::vector<std::string> grants = GrantsOnUser(image, request.user(), [](const SubjectGrant&) { return true; });

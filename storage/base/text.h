@@ -47,6 +47,19 @@ inline std::string EscapeBytes(std::string_view bytes, std::string_view also = {
   return text;
 }
 
+// Writes %XX for each byte that is no ASCII letter or digit, and not in `kept`.
+inline std::string PercentEncoded(std::string_view bytes, std::string_view kept = "-._~") {
+  constexpr std::string_view kDigits = "0123456789ABCDEF";
+  std::string text;
+  for (const char c : bytes) {
+    const auto byte = static_cast<unsigned char>(c);
+    const bool alphanumeric = (c >= '0' && c <= '9') || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z');
+    if (alphanumeric || kept.find(c) != std::string_view::npos) text += c;
+    else text += {'%', kDigits[byte >> 4U], kDigits[byte & 15U]};
+  }
+  return text;
+}
+
 // The Levenshtein distance, for suggestions after a typo.
 inline size_t EditDistance(std::string_view a, std::string_view b) {
   std::vector<size_t> row(b.size() + 1);

@@ -22,20 +22,6 @@ bool IsUrlUnreserved(std::string_view text, std::string_view also = "") {
                      [also](char c) { return kUrlUnreserved.find(c) != std::string_view::npos || also.find(c) != std::string_view::npos; });
 }
 
-std::string S3PercentEncode(std::string_view text) {
-  constexpr std::string_view kDigits = "0123456789ABCDEF";
-  std::string encoded;
-  for (const char c : text) {
-    const auto byte = static_cast<unsigned char>(c);
-    if (kUrlUnreserved.find(c) != std::string_view::npos) {
-      encoded += c;
-    } else {
-      encoded += {'%', kDigits[byte >> 4], kDigits[byte & 15]};
-    }
-  }
-  return encoded;
-}
-
 // The content of the next element `tag`, which has no attributes. Advances `xml` past it.
 std::optional<std::string_view> TakeXmlElement(std::string_view* xml, const std::string& tag) {
   const size_t open = xml->find("<" + tag + ">");
@@ -143,8 +129,8 @@ std::string S3KeyPrefix(const S3Options& options) {
 }
 
 std::string S3ListQuery(const std::string& key_prefix, const std::string& continuation_token) {
-  const std::string token = continuation_token.empty() ? "" : "continuation-token=" + S3PercentEncode(continuation_token) + "&";
-  return "?" + token + "list-type=2&prefix=" + S3PercentEncode(key_prefix);
+  const std::string token = continuation_token.empty() ? "" : "continuation-token=" + PercentEncoded(continuation_token) + "&";
+  return "?" + token + "list-type=2&prefix=" + PercentEncoded(key_prefix);
 }
 
 std::vector<std::string> S3SignedHeaders(const std::string& region, const Credentials& credentials, const S3Message& message) {

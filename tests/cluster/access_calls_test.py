@@ -74,7 +74,7 @@ CALLS = {
     "CancelBalance": ("alter cluster", {}),
     "InitCluster RaiseFeatureLevel UnsafeRecoverPartition GetAuth UpdateAuth": (ADMIN, {}),
     "AddGrants RemoveGrants ListGrants SetQuota ListQuotas ListAuditEvents": (ADMIN, {}),
-    "ExportAccess ImportAccess": (ADMIN, {}),
+    "ExportAccess ImportAccess SetProvider DeleteProvider": (ADMIN, {}),
     "CreateUser": ("create user:u", {**USER, "password": "short"}),
     "UpdateUser CreateApiKey DeleteApiKey": ("alter user:u", USER),
     "DeleteUser": ("delete user:u", USER),
@@ -146,7 +146,7 @@ class AccessCallsTest(AccessScene):
         return reason_name(answer.error) if name == "ProduceStream" else "OK"
 
     def test_the_table_has_every_call(self):
-        self.assertCountEqual(" ".join(CALLS).split() + ["Login"], self.methods)
+        self.assertCountEqual(" ".join(CALLS).split() + ["Login", "ListSignInProviders", "ExplainToken"], self.methods)
 
     def test_each_call_takes_its_grants_and_no_more(self):
         wrong_key = self.key_with([]).replace("user0", "root")

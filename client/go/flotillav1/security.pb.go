@@ -132,6 +132,63 @@ func (AuthMode) EnumDescriptor() ([]byte, []int) {
 	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{1}
 }
 
+// Where a provider's public keys come from.
+type KeySource int32
+
+const (
+	// In a request: KEY_SOURCE_DISCOVERY.
+	KeySource_KEY_SOURCE_UNSPECIFIED KeySource = 0
+	// The controller fetches them by OpenID Connect Discovery: over HTTPS, or HTTP on loopback.
+	KeySource_KEY_SOURCE_DISCOVERY KeySource = 1
+	// IdentityProvider.keys.
+	KeySource_KEY_SOURCE_STATIC KeySource = 2
+	// The controller fetches them from the API server of the Kubernetes cluster that it runs in, with its own service account.
+	KeySource_KEY_SOURCE_KUBERNETES KeySource = 3
+)
+
+// Enum value maps for KeySource.
+var (
+	KeySource_name = map[int32]string{
+		0: "KEY_SOURCE_UNSPECIFIED",
+		1: "KEY_SOURCE_DISCOVERY",
+		2: "KEY_SOURCE_STATIC",
+		3: "KEY_SOURCE_KUBERNETES",
+	}
+	KeySource_value = map[string]int32{
+		"KEY_SOURCE_UNSPECIFIED": 0,
+		"KEY_SOURCE_DISCOVERY":   1,
+		"KEY_SOURCE_STATIC":      2,
+		"KEY_SOURCE_KUBERNETES":  3,
+	}
+)
+
+func (x KeySource) Enum() *KeySource {
+	p := new(KeySource)
+	*p = x
+	return p
+}
+
+func (x KeySource) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (KeySource) Descriptor() protoreflect.EnumDescriptor {
+	return file_flotilla_v1_security_proto_enumTypes[2].Descriptor()
+}
+
+func (KeySource) Type() protoreflect.EnumType {
+	return &file_flotilla_v1_security_proto_enumTypes[2]
+}
+
+func (x KeySource) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use KeySource.Descriptor instead.
+func (KeySource) EnumDescriptor() ([]byte, []int) {
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{2}
+}
+
 // What is done with a resource. A grant that allows any action allows ACTION_DESCRIBE, too.
 type Action int32
 
@@ -210,11 +267,11 @@ func (x Action) String() string {
 }
 
 func (Action) Descriptor() protoreflect.EnumDescriptor {
-	return file_flotilla_v1_security_proto_enumTypes[2].Descriptor()
+	return file_flotilla_v1_security_proto_enumTypes[3].Descriptor()
 }
 
 func (Action) Type() protoreflect.EnumType {
-	return &file_flotilla_v1_security_proto_enumTypes[2]
+	return &file_flotilla_v1_security_proto_enumTypes[3]
 }
 
 func (x Action) Number() protoreflect.EnumNumber {
@@ -223,7 +280,7 @@ func (x Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Action.Descriptor instead.
 func (Action) EnumDescriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{2}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{3}
 }
 
 // The kinds of resources.
@@ -283,11 +340,11 @@ func (x ResourceKind) String() string {
 }
 
 func (ResourceKind) Descriptor() protoreflect.EnumDescriptor {
-	return file_flotilla_v1_security_proto_enumTypes[3].Descriptor()
+	return file_flotilla_v1_security_proto_enumTypes[4].Descriptor()
 }
 
 func (ResourceKind) Type() protoreflect.EnumType {
-	return &file_flotilla_v1_security_proto_enumTypes[3]
+	return &file_flotilla_v1_security_proto_enumTypes[4]
 }
 
 func (x ResourceKind) Number() protoreflect.EnumNumber {
@@ -296,7 +353,7 @@ func (x ResourceKind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ResourceKind.Descriptor instead.
 func (ResourceKind) EnumDescriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{3}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{4}
 }
 
 // The kind of an audit event.
@@ -344,11 +401,11 @@ func (x AuditKind) String() string {
 }
 
 func (AuditKind) Descriptor() protoreflect.EnumDescriptor {
-	return file_flotilla_v1_security_proto_enumTypes[4].Descriptor()
+	return file_flotilla_v1_security_proto_enumTypes[5].Descriptor()
 }
 
 func (AuditKind) Type() protoreflect.EnumType {
-	return &file_flotilla_v1_security_proto_enumTypes[4]
+	return &file_flotilla_v1_security_proto_enumTypes[5]
 }
 
 func (x AuditKind) Number() protoreflect.EnumNumber {
@@ -357,7 +414,7 @@ func (x AuditKind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use AuditKind.Descriptor instead.
 func (AuditKind) EnumDescriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{4}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{5}
 }
 
 // Who logs in.
@@ -369,7 +426,11 @@ type LoginRequest struct {
 	Password string `protobuf:"bytes,2,opt,name=password,proto3" json:"password,omitempty"`
 	// The token that the caller has used so far, if any. Streams that were opened with it, or with those that it renewed, stay open for
 	// the lifetime of the new token. Renew at half of the lifetime.
-	Renew         string `protobuf:"bytes,3,opt,name=renew,proto3" json:"renew,omitempty"`
+	Renew string `protobuf:"bytes,3,opt,name=renew,proto3" json:"renew,omitempty"`
+	// Instead of a user and password: a signed JWT of an IdentityProvider, at most 16 KiB. The new token expires no later than it.
+	ProviderToken string `protobuf:"bytes,4,opt,name=provider_token,json=providerToken,proto3" json:"provider_token,omitempty"`
+	// Instead of those: the node gets an ID token from the provider.
+	ProviderGrant *ProviderGrant `protobuf:"bytes,5,opt,name=provider_grant,json=providerGrant,proto3" json:"provider_grant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -425,20 +486,127 @@ func (x *LoginRequest) GetRenew() string {
 	return ""
 }
 
+func (x *LoginRequest) GetProviderToken() string {
+	if x != nil {
+		return x.ProviderToken
+	}
+	return ""
+}
+
+func (x *LoginRequest) GetProviderGrant() *ProviderGrant {
+	if x != nil {
+		return x.ProviderGrant
+	}
+	return nil
+}
+
+// An OAuth 2.0 authorization grant for IdentityProvider.client_id: a `code` with the next three fields, or a `refresh_token`.
+type ProviderGrant struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The provider's name.
+	Provider string `protobuf:"bytes,1,opt,name=provider,proto3" json:"provider,omitempty"`
+	// An authorization code. The provider accepts it once.
+	Code string `protobuf:"bytes,2,opt,name=code,proto3" json:"code,omitempty"`
+	// The PKCE verifier (RFC 7636).
+	CodeVerifier string `protobuf:"bytes,3,opt,name=code_verifier,json=codeVerifier,proto3" json:"code_verifier,omitempty"`
+	// As in the authorization request.
+	RedirectUri string `protobuf:"bytes,4,opt,name=redirect_uri,json=redirectUri,proto3" json:"redirect_uri,omitempty"`
+	// As in the authorization request. The ID token must have it.
+	Nonce string `protobuf:"bytes,5,opt,name=nonce,proto3" json:"nonce,omitempty"`
+	// Of an earlier LoginResponse.
+	RefreshToken  string `protobuf:"bytes,6,opt,name=refresh_token,json=refreshToken,proto3" json:"refresh_token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProviderGrant) Reset() {
+	*x = ProviderGrant{}
+	mi := &file_flotilla_v1_security_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProviderGrant) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProviderGrant) ProtoMessage() {}
+
+func (x *ProviderGrant) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_security_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProviderGrant.ProtoReflect.Descriptor instead.
+func (*ProviderGrant) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *ProviderGrant) GetProvider() string {
+	if x != nil {
+		return x.Provider
+	}
+	return ""
+}
+
+func (x *ProviderGrant) GetCode() string {
+	if x != nil {
+		return x.Code
+	}
+	return ""
+}
+
+func (x *ProviderGrant) GetCodeVerifier() string {
+	if x != nil {
+		return x.CodeVerifier
+	}
+	return ""
+}
+
+func (x *ProviderGrant) GetRedirectUri() string {
+	if x != nil {
+		return x.RedirectUri
+	}
+	return ""
+}
+
+func (x *ProviderGrant) GetNonce() string {
+	if x != nil {
+		return x.Nonce
+	}
+	return ""
+}
+
+func (x *ProviderGrant) GetRefreshToken() string {
+	if x != nil {
+		return x.RefreshToken
+	}
+	return ""
+}
+
 // A token.
 type LoginResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// For the metadata "authorization: Bearer TOKEN".
 	Token string `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
 	// How long it is good from now on, in milliseconds.
-	LifetimeMs    int64 `protobuf:"varint,2,opt,name=lifetime_ms,json=lifetimeMs,proto3" json:"lifetime_ms,omitempty"`
+	LifetimeMs int64 `protobuf:"varint,2,opt,name=lifetime_ms,json=lifetimeMs,proto3" json:"lifetime_ms,omitempty"`
+	// For a `provider_grant`: the provider's refresh token. Empty: it issued no new one.
+	RefreshToken  string `protobuf:"bytes,3,opt,name=refresh_token,json=refreshToken,proto3" json:"refresh_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LoginResponse) Reset() {
 	*x = LoginResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[1]
+	mi := &file_flotilla_v1_security_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -450,7 +618,7 @@ func (x *LoginResponse) String() string {
 func (*LoginResponse) ProtoMessage() {}
 
 func (x *LoginResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[1]
+	mi := &file_flotilla_v1_security_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -463,7 +631,7 @@ func (x *LoginResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoginResponse.ProtoReflect.Descriptor instead.
 func (*LoginResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{1}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *LoginResponse) GetToken() string {
@@ -480,8 +648,372 @@ func (x *LoginResponse) GetLifetimeMs() int64 {
 	return 0
 }
 
-// The credentials of a gateway's client: `user` with `secret`, `certificate_names`, or `bearer_token`. At most 16 KiB
-// in all.
+func (x *LoginResponse) GetRefreshToken() string {
+	if x != nil {
+		return x.RefreshToken
+	}
+	return ""
+}
+
+// Asks where people can sign in.
+type ListSignInProvidersRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListSignInProvidersRequest) Reset() {
+	*x = ListSignInProvidersRequest{}
+	mi := &file_flotilla_v1_security_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListSignInProvidersRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListSignInProvidersRequest) ProtoMessage() {}
+
+func (x *ListSignInProvidersRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_security_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListSignInProvidersRequest.ProtoReflect.Descriptor instead.
+func (*ListSignInProvidersRequest) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{3}
+}
+
+// The providers that have a `client_id`.
+type ListSignInProvidersResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// By name.
+	Providers     []*SignInProvider `protobuf:"bytes,1,rep,name=providers,proto3" json:"providers,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListSignInProvidersResponse) Reset() {
+	*x = ListSignInProvidersResponse{}
+	mi := &file_flotilla_v1_security_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListSignInProvidersResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListSignInProvidersResponse) ProtoMessage() {}
+
+func (x *ListSignInProvidersResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_security_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListSignInProvidersResponse.ProtoReflect.Descriptor instead.
+func (*ListSignInProvidersResponse) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *ListSignInProvidersResponse) GetProviders() []*SignInProvider {
+	if x != nil {
+		return x.Providers
+	}
+	return nil
+}
+
+// What a public client needs of an IdentityProvider.
+type SignInProvider struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its name.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Its issuer.
+	Issuer string `protobuf:"bytes,2,opt,name=issuer,proto3" json:"issuer,omitempty"`
+	// The client's id.
+	ClientId string `protobuf:"bytes,3,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
+	// The scopes to request, with spaces between.
+	Scope string `protobuf:"bytes,4,opt,name=scope,proto3" json:"scope,omitempty"`
+	// Empty: it has no authorization code flow.
+	AuthorizationEndpoint string `protobuf:"bytes,5,opt,name=authorization_endpoint,json=authorizationEndpoint,proto3" json:"authorization_endpoint,omitempty"`
+	// Empty: it has no device flow (RFC 8628).
+	DeviceAuthorizationEndpoint string `protobuf:"bytes,6,opt,name=device_authorization_endpoint,json=deviceAuthorizationEndpoint,proto3" json:"device_authorization_endpoint,omitempty"`
+	// Its token endpoint.
+	TokenEndpoint string `protobuf:"bytes,7,opt,name=token_endpoint,json=tokenEndpoint,proto3" json:"token_endpoint,omitempty"`
+	// As in IdentityProvider.
+	CaCertificates string `protobuf:"bytes,8,opt,name=ca_certificates,json=caCertificates,proto3" json:"ca_certificates,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *SignInProvider) Reset() {
+	*x = SignInProvider{}
+	mi := &file_flotilla_v1_security_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SignInProvider) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SignInProvider) ProtoMessage() {}
+
+func (x *SignInProvider) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_security_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SignInProvider.ProtoReflect.Descriptor instead.
+func (*SignInProvider) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *SignInProvider) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *SignInProvider) GetIssuer() string {
+	if x != nil {
+		return x.Issuer
+	}
+	return ""
+}
+
+func (x *SignInProvider) GetClientId() string {
+	if x != nil {
+		return x.ClientId
+	}
+	return ""
+}
+
+func (x *SignInProvider) GetScope() string {
+	if x != nil {
+		return x.Scope
+	}
+	return ""
+}
+
+func (x *SignInProvider) GetAuthorizationEndpoint() string {
+	if x != nil {
+		return x.AuthorizationEndpoint
+	}
+	return ""
+}
+
+func (x *SignInProvider) GetDeviceAuthorizationEndpoint() string {
+	if x != nil {
+		return x.DeviceAuthorizationEndpoint
+	}
+	return ""
+}
+
+func (x *SignInProvider) GetTokenEndpoint() string {
+	if x != nil {
+		return x.TokenEndpoint
+	}
+	return ""
+}
+
+func (x *SignInProvider) GetCaCertificates() string {
+	if x != nil {
+		return x.CaCertificates
+	}
+	return ""
+}
+
+// Asks why a provider's token is accepted or refused.
+type ExplainTokenRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in LoginRequest.
+	ProviderToken string `protobuf:"bytes,1,opt,name=provider_token,json=providerToken,proto3" json:"provider_token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ExplainTokenRequest) Reset() {
+	*x = ExplainTokenRequest{}
+	mi := &file_flotilla_v1_security_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExplainTokenRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExplainTokenRequest) ProtoMessage() {}
+
+func (x *ExplainTokenRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_security_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExplainTokenRequest.ProtoReflect.Descriptor instead.
+func (*ExplainTokenRequest) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *ExplainTokenRequest) GetProviderToken() string {
+	if x != nil {
+		return x.ProviderToken
+	}
+	return ""
+}
+
+// The checks of a token.
+type ExplainTokenResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Login would accept it.
+	Accepted bool `protobuf:"varint,1,opt,name=accepted,proto3" json:"accepted,omitempty"`
+	// In their order, up to the first that fails.
+	Checks        []*TokenCheck `protobuf:"bytes,2,rep,name=checks,proto3" json:"checks,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ExplainTokenResponse) Reset() {
+	*x = ExplainTokenResponse{}
+	mi := &file_flotilla_v1_security_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExplainTokenResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExplainTokenResponse) ProtoMessage() {}
+
+func (x *ExplainTokenResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_security_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExplainTokenResponse.ProtoReflect.Descriptor instead.
+func (*ExplainTokenResponse) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *ExplainTokenResponse) GetAccepted() bool {
+	if x != nil {
+		return x.Accepted
+	}
+	return false
+}
+
+func (x *ExplainTokenResponse) GetChecks() []*TokenCheck {
+	if x != nil {
+		return x.Checks
+	}
+	return nil
+}
+
+// One check of a token.
+type TokenCheck struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// "format", "header", "issuer", "key", "signature", "audience", "time", "user" or "roles".
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The token passes it.
+	Passed bool `protobuf:"varint,2,opt,name=passed,proto3" json:"passed,omitempty"`
+	// Human-readable: what the token has, or why it fails.
+	Detail        string `protobuf:"bytes,3,opt,name=detail,proto3" json:"detail,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TokenCheck) Reset() {
+	*x = TokenCheck{}
+	mi := &file_flotilla_v1_security_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TokenCheck) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TokenCheck) ProtoMessage() {}
+
+func (x *TokenCheck) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_security_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TokenCheck.ProtoReflect.Descriptor instead.
+func (*TokenCheck) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *TokenCheck) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *TokenCheck) GetPassed() bool {
+	if x != nil {
+		return x.Passed
+	}
+	return false
+}
+
+func (x *TokenCheck) GetDetail() string {
+	if x != nil {
+		return x.Detail
+	}
+	return ""
+}
+
+// The credentials of a gateway's client: `user` with `secret`, `certificate_names`, or `bearer_token`. Each has at most
+// 16 KiB.
 type AuthenticateRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The user's name.
@@ -491,7 +1023,7 @@ type AuthenticateRequest struct {
 	// The names in a client certificate that the caller has verified, as "PART:NAME" with the parts of
 	// AuthSettings.certificate_rules: "cn:app", "dns:app.example.org". The rules map them to a user, never to a node.
 	CertificateNames []string `protobuf:"bytes,3,rep,name=certificate_names,json=certificateNames,proto3" json:"certificate_names,omitempty"`
-	// An API key or a token of Login, as in "authorization: Bearer". It identifies the user by itself.
+	// An API key, a token of Login, or a provider's token. It identifies the user by itself.
 	BearerToken   string `protobuf:"bytes,4,opt,name=bearer_token,json=bearerToken,proto3" json:"bearer_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -499,7 +1031,7 @@ type AuthenticateRequest struct {
 
 func (x *AuthenticateRequest) Reset() {
 	*x = AuthenticateRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[2]
+	mi := &file_flotilla_v1_security_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -511,7 +1043,7 @@ func (x *AuthenticateRequest) String() string {
 func (*AuthenticateRequest) ProtoMessage() {}
 
 func (x *AuthenticateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[2]
+	mi := &file_flotilla_v1_security_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -524,7 +1056,7 @@ func (x *AuthenticateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthenticateRequest.ProtoReflect.Descriptor instead.
 func (*AuthenticateRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{2}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *AuthenticateRequest) GetUser() string {
@@ -563,7 +1095,7 @@ type AuthenticateResponse struct {
 	// For the metadata flotilla-for-credential: at most 64 printable ASCII characters, opaque and no secret. It does not
 	// expire. It becomes invalid when the password is changed, the API key is revoked, or the user is deleted.
 	CredentialId string `protobuf:"bytes,2,opt,name=credential_id,json=credentialId,proto3" json:"credential_id,omitempty"`
-	// For a token of Login: how long it remains valid, in milliseconds. The gateway must not accept it for longer.
+	// For a token: how long it remains valid, in milliseconds. The gateway must not accept it for longer.
 	// 0: the credential does not expire.
 	LifetimeMs    int64 `protobuf:"varint,3,opt,name=lifetime_ms,json=lifetimeMs,proto3" json:"lifetime_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -572,7 +1104,7 @@ type AuthenticateResponse struct {
 
 func (x *AuthenticateResponse) Reset() {
 	*x = AuthenticateResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[3]
+	mi := &file_flotilla_v1_security_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -584,7 +1116,7 @@ func (x *AuthenticateResponse) String() string {
 func (*AuthenticateResponse) ProtoMessage() {}
 
 func (x *AuthenticateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[3]
+	mi := &file_flotilla_v1_security_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -597,7 +1129,7 @@ func (x *AuthenticateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthenticateResponse.ProtoReflect.Descriptor instead.
 func (*AuthenticateResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{3}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *AuthenticateResponse) GetUser() string {
@@ -639,7 +1171,7 @@ type LoginScramRequest struct {
 
 func (x *LoginScramRequest) Reset() {
 	*x = LoginScramRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[4]
+	mi := &file_flotilla_v1_security_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -651,7 +1183,7 @@ func (x *LoginScramRequest) String() string {
 func (*LoginScramRequest) ProtoMessage() {}
 
 func (x *LoginScramRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[4]
+	mi := &file_flotilla_v1_security_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -664,7 +1196,7 @@ func (x *LoginScramRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoginScramRequest.ProtoReflect.Descriptor instead.
 func (*LoginScramRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{4}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *LoginScramRequest) GetClientFirst() []byte {
@@ -712,7 +1244,7 @@ type ScramCredential struct {
 
 func (x *ScramCredential) Reset() {
 	*x = ScramCredential{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[5]
+	mi := &file_flotilla_v1_security_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -724,7 +1256,7 @@ func (x *ScramCredential) String() string {
 func (*ScramCredential) ProtoMessage() {}
 
 func (x *ScramCredential) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[5]
+	mi := &file_flotilla_v1_security_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -737,7 +1269,7 @@ func (x *ScramCredential) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScramCredential.ProtoReflect.Descriptor instead.
 func (*ScramCredential) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{5}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ScramCredential) GetMechanism() ScramMechanism {
@@ -783,7 +1315,7 @@ type LoginScramResponse struct {
 
 func (x *LoginScramResponse) Reset() {
 	*x = LoginScramResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[6]
+	mi := &file_flotilla_v1_security_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -795,7 +1327,7 @@ func (x *LoginScramResponse) String() string {
 func (*LoginScramResponse) ProtoMessage() {}
 
 func (x *LoginScramResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[6]
+	mi := &file_flotilla_v1_security_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -808,7 +1340,7 @@ func (x *LoginScramResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoginScramResponse.ProtoReflect.Descriptor instead.
 func (*LoginScramResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{6}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *LoginScramResponse) GetServerMessage() []byte {
@@ -841,7 +1373,7 @@ type GetIdentityRequest struct {
 
 func (x *GetIdentityRequest) Reset() {
 	*x = GetIdentityRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[7]
+	mi := &file_flotilla_v1_security_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -853,7 +1385,7 @@ func (x *GetIdentityRequest) String() string {
 func (*GetIdentityRequest) ProtoMessage() {}
 
 func (x *GetIdentityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[7]
+	mi := &file_flotilla_v1_security_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -866,7 +1398,7 @@ func (x *GetIdentityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetIdentityRequest.ProtoReflect.Descriptor instead.
 func (*GetIdentityRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{7}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{14}
 }
 
 // Who the caller is.
@@ -885,7 +1417,7 @@ type GetIdentityResponse struct {
 
 func (x *GetIdentityResponse) Reset() {
 	*x = GetIdentityResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[8]
+	mi := &file_flotilla_v1_security_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -897,7 +1429,7 @@ func (x *GetIdentityResponse) String() string {
 func (*GetIdentityResponse) ProtoMessage() {}
 
 func (x *GetIdentityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[8]
+	mi := &file_flotilla_v1_security_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -910,7 +1442,7 @@ func (x *GetIdentityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetIdentityResponse.ProtoReflect.Descriptor instead.
 func (*GetIdentityResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{8}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *GetIdentityResponse) GetUser() string {
@@ -952,7 +1484,7 @@ type AuthSettings struct {
 
 func (x *AuthSettings) Reset() {
 	*x = AuthSettings{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[9]
+	mi := &file_flotilla_v1_security_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -964,7 +1496,7 @@ func (x *AuthSettings) String() string {
 func (*AuthSettings) ProtoMessage() {}
 
 func (x *AuthSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[9]
+	mi := &file_flotilla_v1_security_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -977,7 +1509,7 @@ func (x *AuthSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthSettings.ProtoReflect.Descriptor instead.
 func (*AuthSettings) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{9}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *AuthSettings) GetMode() AuthMode {
@@ -1017,7 +1549,7 @@ type GetAuthRequest struct {
 
 func (x *GetAuthRequest) Reset() {
 	*x = GetAuthRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[10]
+	mi := &file_flotilla_v1_security_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1029,7 +1561,7 @@ func (x *GetAuthRequest) String() string {
 func (*GetAuthRequest) ProtoMessage() {}
 
 func (x *GetAuthRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[10]
+	mi := &file_flotilla_v1_security_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1042,7 +1574,7 @@ func (x *GetAuthRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetAuthRequest.ProtoReflect.Descriptor instead.
 func (*GetAuthRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{10}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{17}
 }
 
 // The settings.
@@ -1050,15 +1582,17 @@ type GetAuthResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// With all defaults filled in.
 	Settings *AuthSettings `protobuf:"bytes,1,opt,name=settings,proto3" json:"settings,omitempty"`
-	// Users that have ACTION_ADMIN on the cluster.
+	// Local users that have ACTION_ADMIN on the cluster.
 	Administrators []string `protobuf:"bytes,2,rep,name=administrators,proto3" json:"administrators,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// By name. Their `keys` are the ones in use.
+	Providers     []*IdentityProvider `protobuf:"bytes,3,rep,name=providers,proto3" json:"providers,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetAuthResponse) Reset() {
 	*x = GetAuthResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[11]
+	mi := &file_flotilla_v1_security_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1070,7 +1604,7 @@ func (x *GetAuthResponse) String() string {
 func (*GetAuthResponse) ProtoMessage() {}
 
 func (x *GetAuthResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[11]
+	mi := &file_flotilla_v1_security_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1083,7 +1617,7 @@ func (x *GetAuthResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetAuthResponse.ProtoReflect.Descriptor instead.
 func (*GetAuthResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{11}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *GetAuthResponse) GetSettings() *AuthSettings {
@@ -1098,6 +1632,399 @@ func (x *GetAuthResponse) GetAdministrators() []string {
 		return x.Administrators
 	}
 	return nil
+}
+
+func (x *GetAuthResponse) GetProviders() []*IdentityProvider {
+	if x != nil {
+		return x.Providers
+	}
+	return nil
+}
+
+// An OpenID Connect provider, or another issuer of signed JWTs. The holder of its token is the user "PROVIDER/NAME". NAME is the
+// value of `name_claim`, with %XX for each byte outside A-Z a-z 0-9 . _ - @ : | +.
+type IdentityProvider struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// 1 to 32 of A-Z a-z 0-9 . _ - @.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The claim "iss" of its tokens, exactly. It cannot be changed. Required, except with KEY_SOURCE_KUBERNETES.
+	Issuer string `protobuf:"bytes,2,opt,name=issuer,proto3" json:"issuer,omitempty"`
+	// A token must have this audience, or `client_id`. Required.
+	Audience string `protobuf:"bytes,3,opt,name=audience,proto3" json:"audience,omitempty"`
+	// The claim with the user's name; dots lead into objects. It cannot be changed. Default: "sub".
+	NameClaim string `protobuf:"bytes,4,opt,name=name_claim,json=nameClaim,proto3" json:"name_claim,omitempty"`
+	// The claim with the user's groups. Default: "groups", and with KEY_SOURCE_KUBERNETES "kubernetes.io.namespace".
+	GroupsClaim string `protobuf:"bytes,5,opt,name=groups_claim,json=groupsClaim,proto3" json:"groups_claim,omitempty"`
+	// At most 200. A user has the roles of all rules that match.
+	RoleRules []*RoleRule `protobuf:"bytes,6,rep,name=role_rules,json=roleRules,proto3" json:"role_rules,omitempty"`
+	// The public client with which the console and the CLI sign people in. Empty: they do not.
+	ClientId string `protobuf:"bytes,7,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
+	// The scopes that they request, with spaces between. Default: "openid profile email".
+	Scope string `protobuf:"bytes,8,opt,name=scope,proto3" json:"scope,omitempty"`
+	// PEM: the authorities of the provider's TLS certificate. Default: those of the system.
+	CaCertificates string `protobuf:"bytes,9,opt,name=ca_certificates,json=caCertificates,proto3" json:"ca_certificates,omitempty"`
+	// Default: KEY_SOURCE_DISCOVERY.
+	KeySource KeySource `protobuf:"varint,10,opt,name=key_source,json=keySource,proto3,enum=flotilla.v1.KeySource" json:"key_source,omitempty"`
+	// A JSON Web Key Set. In a request only with KEY_SOURCE_STATIC.
+	Keys          string `protobuf:"bytes,11,opt,name=keys,proto3" json:"keys,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *IdentityProvider) Reset() {
+	*x = IdentityProvider{}
+	mi := &file_flotilla_v1_security_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *IdentityProvider) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*IdentityProvider) ProtoMessage() {}
+
+func (x *IdentityProvider) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_security_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use IdentityProvider.ProtoReflect.Descriptor instead.
+func (*IdentityProvider) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *IdentityProvider) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *IdentityProvider) GetIssuer() string {
+	if x != nil {
+		return x.Issuer
+	}
+	return ""
+}
+
+func (x *IdentityProvider) GetAudience() string {
+	if x != nil {
+		return x.Audience
+	}
+	return ""
+}
+
+func (x *IdentityProvider) GetNameClaim() string {
+	if x != nil {
+		return x.NameClaim
+	}
+	return ""
+}
+
+func (x *IdentityProvider) GetGroupsClaim() string {
+	if x != nil {
+		return x.GroupsClaim
+	}
+	return ""
+}
+
+func (x *IdentityProvider) GetRoleRules() []*RoleRule {
+	if x != nil {
+		return x.RoleRules
+	}
+	return nil
+}
+
+func (x *IdentityProvider) GetClientId() string {
+	if x != nil {
+		return x.ClientId
+	}
+	return ""
+}
+
+func (x *IdentityProvider) GetScope() string {
+	if x != nil {
+		return x.Scope
+	}
+	return ""
+}
+
+func (x *IdentityProvider) GetCaCertificates() string {
+	if x != nil {
+		return x.CaCertificates
+	}
+	return ""
+}
+
+func (x *IdentityProvider) GetKeySource() KeySource {
+	if x != nil {
+		return x.KeySource
+	}
+	return KeySource_KEY_SOURCE_UNSPECIFIED
+}
+
+func (x *IdentityProvider) GetKeys() string {
+	if x != nil {
+		return x.Keys
+	}
+	return ""
+}
+
+// Gives the members of a provider's group a role.
+type RoleRule struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A value of IdentityProvider.groups_claim, or "*" for all users of the provider.
+	Group string `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	// Without "role:".
+	Role          string `protobuf:"bytes,2,opt,name=role,proto3" json:"role,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RoleRule) Reset() {
+	*x = RoleRule{}
+	mi := &file_flotilla_v1_security_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RoleRule) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RoleRule) ProtoMessage() {}
+
+func (x *RoleRule) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_security_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RoleRule.ProtoReflect.Descriptor instead.
+func (*RoleRule) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *RoleRule) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *RoleRule) GetRole() string {
+	if x != nil {
+		return x.Role
+	}
+	return ""
+}
+
+// Adds or replaces an identity provider.
+type SetProviderRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// All its settings.
+	Provider *IdentityProvider `protobuf:"bytes,1,opt,name=provider,proto3" json:"provider,omitempty"`
+	// Replaces a provider of this name. Tokens of Login end for the users that have the role of a removed rule, and for all users if an
+	// audience, a static key or `groups_claim` is gone.
+	Replace       bool `protobuf:"varint,2,opt,name=replace,proto3" json:"replace,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetProviderRequest) Reset() {
+	*x = SetProviderRequest{}
+	mi := &file_flotilla_v1_security_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetProviderRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetProviderRequest) ProtoMessage() {}
+
+func (x *SetProviderRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_security_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetProviderRequest.ProtoReflect.Descriptor instead.
+func (*SetProviderRequest) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *SetProviderRequest) GetProvider() *IdentityProvider {
+	if x != nil {
+		return x.Provider
+	}
+	return nil
+}
+
+func (x *SetProviderRequest) GetReplace() bool {
+	if x != nil {
+		return x.Replace
+	}
+	return false
+}
+
+// The provider is stored.
+type SetProviderResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Human-readable: roles without grants, and sign-in flows that the provider lacks.
+	Warnings      []string `protobuf:"bytes,1,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetProviderResponse) Reset() {
+	*x = SetProviderResponse{}
+	mi := &file_flotilla_v1_security_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetProviderResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetProviderResponse) ProtoMessage() {}
+
+func (x *SetProviderResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_security_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetProviderResponse.ProtoReflect.Descriptor instead.
+func (*SetProviderResponse) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *SetProviderResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
+// Deletes an identity provider.
+type DeleteProviderRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its name.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// As in AdminService.
+	RequestId     string `protobuf:"bytes,2,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeleteProviderRequest) Reset() {
+	*x = DeleteProviderRequest{}
+	mi := &file_flotilla_v1_security_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeleteProviderRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeleteProviderRequest) ProtoMessage() {}
+
+func (x *DeleteProviderRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_security_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeleteProviderRequest.ProtoReflect.Descriptor instead.
+func (*DeleteProviderRequest) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *DeleteProviderRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *DeleteProviderRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+// The provider was deleted.
+type DeleteProviderResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeleteProviderResponse) Reset() {
+	*x = DeleteProviderResponse{}
+	mi := &file_flotilla_v1_security_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeleteProviderResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeleteProviderResponse) ProtoMessage() {}
+
+func (x *DeleteProviderResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_security_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeleteProviderResponse.ProtoReflect.Descriptor instead.
+func (*DeleteProviderResponse) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{24}
 }
 
 // Changes settings.
@@ -1115,7 +2042,7 @@ type UpdateAuthRequest struct {
 
 func (x *UpdateAuthRequest) Reset() {
 	*x = UpdateAuthRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[12]
+	mi := &file_flotilla_v1_security_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1127,7 +2054,7 @@ func (x *UpdateAuthRequest) String() string {
 func (*UpdateAuthRequest) ProtoMessage() {}
 
 func (x *UpdateAuthRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[12]
+	mi := &file_flotilla_v1_security_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1140,7 +2067,7 @@ func (x *UpdateAuthRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateAuthRequest.ProtoReflect.Descriptor instead.
 func (*UpdateAuthRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{12}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *UpdateAuthRequest) GetSettings() *AuthSettings {
@@ -1173,7 +2100,7 @@ type UpdateAuthResponse struct {
 
 func (x *UpdateAuthResponse) Reset() {
 	*x = UpdateAuthResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[13]
+	mi := &file_flotilla_v1_security_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1185,7 +2112,7 @@ func (x *UpdateAuthResponse) String() string {
 func (*UpdateAuthResponse) ProtoMessage() {}
 
 func (x *UpdateAuthResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[13]
+	mi := &file_flotilla_v1_security_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1198,7 +2125,7 @@ func (x *UpdateAuthResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateAuthResponse.ProtoReflect.Descriptor instead.
 func (*UpdateAuthResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{13}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{26}
 }
 
 // A user, without its secrets.
@@ -1222,7 +2149,7 @@ type User struct {
 
 func (x *User) Reset() {
 	*x = User{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[14]
+	mi := &file_flotilla_v1_security_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1234,7 +2161,7 @@ func (x *User) String() string {
 func (*User) ProtoMessage() {}
 
 func (x *User) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[14]
+	mi := &file_flotilla_v1_security_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1247,7 +2174,7 @@ func (x *User) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use User.ProtoReflect.Descriptor instead.
 func (*User) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{14}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *User) GetName() string {
@@ -1305,7 +2232,7 @@ type ApiKey struct {
 
 func (x *ApiKey) Reset() {
 	*x = ApiKey{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[15]
+	mi := &file_flotilla_v1_security_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1317,7 +2244,7 @@ func (x *ApiKey) String() string {
 func (*ApiKey) ProtoMessage() {}
 
 func (x *ApiKey) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[15]
+	mi := &file_flotilla_v1_security_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1330,7 +2257,7 @@ func (x *ApiKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApiKey.ProtoReflect.Descriptor instead.
 func (*ApiKey) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{15}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ApiKey) GetKeyId() string {
@@ -1366,7 +2293,7 @@ type CreateUserRequest struct {
 
 func (x *CreateUserRequest) Reset() {
 	*x = CreateUserRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[16]
+	mi := &file_flotilla_v1_security_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1378,7 +2305,7 @@ func (x *CreateUserRequest) String() string {
 func (*CreateUserRequest) ProtoMessage() {}
 
 func (x *CreateUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[16]
+	mi := &file_flotilla_v1_security_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1391,7 +2318,7 @@ func (x *CreateUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateUserRequest.ProtoReflect.Descriptor instead.
 func (*CreateUserRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{16}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *CreateUserRequest) GetUser() string {
@@ -1440,7 +2367,7 @@ type CreateUserResponse struct {
 
 func (x *CreateUserResponse) Reset() {
 	*x = CreateUserResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[17]
+	mi := &file_flotilla_v1_security_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1452,7 +2379,7 @@ func (x *CreateUserResponse) String() string {
 func (*CreateUserResponse) ProtoMessage() {}
 
 func (x *CreateUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[17]
+	mi := &file_flotilla_v1_security_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1465,7 +2392,7 @@ func (x *CreateUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateUserResponse.ProtoReflect.Descriptor instead.
 func (*CreateUserResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{17}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CreateUserResponse) GetWarnings() []string {
@@ -1497,7 +2424,7 @@ type UpdateUserRequest struct {
 
 func (x *UpdateUserRequest) Reset() {
 	*x = UpdateUserRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[18]
+	mi := &file_flotilla_v1_security_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1509,7 +2436,7 @@ func (x *UpdateUserRequest) String() string {
 func (*UpdateUserRequest) ProtoMessage() {}
 
 func (x *UpdateUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[18]
+	mi := &file_flotilla_v1_security_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1522,7 +2449,7 @@ func (x *UpdateUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateUserRequest.ProtoReflect.Descriptor instead.
 func (*UpdateUserRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{18}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *UpdateUserRequest) GetUser() string {
@@ -1578,7 +2505,7 @@ type UpdateUserResponse struct {
 
 func (x *UpdateUserResponse) Reset() {
 	*x = UpdateUserResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[19]
+	mi := &file_flotilla_v1_security_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1590,7 +2517,7 @@ func (x *UpdateUserResponse) String() string {
 func (*UpdateUserResponse) ProtoMessage() {}
 
 func (x *UpdateUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[19]
+	mi := &file_flotilla_v1_security_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1603,7 +2530,7 @@ func (x *UpdateUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateUserResponse.ProtoReflect.Descriptor instead.
 func (*UpdateUserResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{19}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *UpdateUserResponse) GetWarnings() []string {
@@ -1626,7 +2553,7 @@ type DeleteUserRequest struct {
 
 func (x *DeleteUserRequest) Reset() {
 	*x = DeleteUserRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[20]
+	mi := &file_flotilla_v1_security_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1638,7 +2565,7 @@ func (x *DeleteUserRequest) String() string {
 func (*DeleteUserRequest) ProtoMessage() {}
 
 func (x *DeleteUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[20]
+	mi := &file_flotilla_v1_security_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1651,7 +2578,7 @@ func (x *DeleteUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteUserRequest.ProtoReflect.Descriptor instead.
 func (*DeleteUserRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{20}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *DeleteUserRequest) GetUser() string {
@@ -1679,7 +2606,7 @@ type DeleteUserResponse struct {
 
 func (x *DeleteUserResponse) Reset() {
 	*x = DeleteUserResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[21]
+	mi := &file_flotilla_v1_security_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1691,7 +2618,7 @@ func (x *DeleteUserResponse) String() string {
 func (*DeleteUserResponse) ProtoMessage() {}
 
 func (x *DeleteUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[21]
+	mi := &file_flotilla_v1_security_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1704,7 +2631,7 @@ func (x *DeleteUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteUserResponse.ProtoReflect.Descriptor instead.
 func (*DeleteUserResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{21}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *DeleteUserResponse) GetWarnings() []string {
@@ -1727,7 +2654,7 @@ type ListUsersRequest struct {
 
 func (x *ListUsersRequest) Reset() {
 	*x = ListUsersRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[22]
+	mi := &file_flotilla_v1_security_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1739,7 +2666,7 @@ func (x *ListUsersRequest) String() string {
 func (*ListUsersRequest) ProtoMessage() {}
 
 func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[22]
+	mi := &file_flotilla_v1_security_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1752,7 +2679,7 @@ func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersRequest.ProtoReflect.Descriptor instead.
 func (*ListUsersRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{22}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ListUsersRequest) GetPageSize() int32 {
@@ -1782,7 +2709,7 @@ type ListUsersResponse struct {
 
 func (x *ListUsersResponse) Reset() {
 	*x = ListUsersResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[23]
+	mi := &file_flotilla_v1_security_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1794,7 +2721,7 @@ func (x *ListUsersResponse) String() string {
 func (*ListUsersResponse) ProtoMessage() {}
 
 func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[23]
+	mi := &file_flotilla_v1_security_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1807,7 +2734,7 @@ func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersResponse.ProtoReflect.Descriptor instead.
 func (*ListUsersResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{23}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ListUsersResponse) GetUsers() []*User {
@@ -1835,7 +2762,7 @@ type CreateApiKeyRequest struct {
 
 func (x *CreateApiKeyRequest) Reset() {
 	*x = CreateApiKeyRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[24]
+	mi := &file_flotilla_v1_security_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1847,7 +2774,7 @@ func (x *CreateApiKeyRequest) String() string {
 func (*CreateApiKeyRequest) ProtoMessage() {}
 
 func (x *CreateApiKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[24]
+	mi := &file_flotilla_v1_security_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1860,7 +2787,7 @@ func (x *CreateApiKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateApiKeyRequest.ProtoReflect.Descriptor instead.
 func (*CreateApiKeyRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{24}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *CreateApiKeyRequest) GetUser() string {
@@ -1883,7 +2810,7 @@ type CreateApiKeyResponse struct {
 
 func (x *CreateApiKeyResponse) Reset() {
 	*x = CreateApiKeyResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[25]
+	mi := &file_flotilla_v1_security_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1895,7 +2822,7 @@ func (x *CreateApiKeyResponse) String() string {
 func (*CreateApiKeyResponse) ProtoMessage() {}
 
 func (x *CreateApiKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[25]
+	mi := &file_flotilla_v1_security_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1908,7 +2835,7 @@ func (x *CreateApiKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateApiKeyResponse.ProtoReflect.Descriptor instead.
 func (*CreateApiKeyResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{25}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *CreateApiKeyResponse) GetKeyId() string {
@@ -1940,7 +2867,7 @@ type DeleteApiKeyRequest struct {
 
 func (x *DeleteApiKeyRequest) Reset() {
 	*x = DeleteApiKeyRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[26]
+	mi := &file_flotilla_v1_security_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1952,7 +2879,7 @@ func (x *DeleteApiKeyRequest) String() string {
 func (*DeleteApiKeyRequest) ProtoMessage() {}
 
 func (x *DeleteApiKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[26]
+	mi := &file_flotilla_v1_security_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1965,7 +2892,7 @@ func (x *DeleteApiKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteApiKeyRequest.ProtoReflect.Descriptor instead.
 func (*DeleteApiKeyRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{26}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *DeleteApiKeyRequest) GetUser() string {
@@ -1998,7 +2925,7 @@ type DeleteApiKeyResponse struct {
 
 func (x *DeleteApiKeyResponse) Reset() {
 	*x = DeleteApiKeyResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[27]
+	mi := &file_flotilla_v1_security_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2010,7 +2937,7 @@ func (x *DeleteApiKeyResponse) String() string {
 func (*DeleteApiKeyResponse) ProtoMessage() {}
 
 func (x *DeleteApiKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[27]
+	mi := &file_flotilla_v1_security_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2023,7 +2950,7 @@ func (x *DeleteApiKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteApiKeyResponse.ProtoReflect.Descriptor instead.
 func (*DeleteApiKeyResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{27}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{40}
 }
 
 // Allows or denies one action on resources, whether they exist or not.
@@ -2048,7 +2975,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[28]
+	mi := &file_flotilla_v1_security_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2060,7 +2987,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[28]
+	mi := &file_flotilla_v1_security_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2073,7 +3000,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{28}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Grant) GetAction() Action {
@@ -2135,7 +3062,7 @@ type AddGrantsRequest struct {
 
 func (x *AddGrantsRequest) Reset() {
 	*x = AddGrantsRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[29]
+	mi := &file_flotilla_v1_security_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2147,7 +3074,7 @@ func (x *AddGrantsRequest) String() string {
 func (*AddGrantsRequest) ProtoMessage() {}
 
 func (x *AddGrantsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[29]
+	mi := &file_flotilla_v1_security_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2160,7 +3087,7 @@ func (x *AddGrantsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddGrantsRequest.ProtoReflect.Descriptor instead.
 func (*AddGrantsRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{29}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *AddGrantsRequest) GetSubject() string {
@@ -2202,7 +3129,7 @@ type AddGrantsResponse struct {
 
 func (x *AddGrantsResponse) Reset() {
 	*x = AddGrantsResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[30]
+	mi := &file_flotilla_v1_security_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2214,7 +3141,7 @@ func (x *AddGrantsResponse) String() string {
 func (*AddGrantsResponse) ProtoMessage() {}
 
 func (x *AddGrantsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[30]
+	mi := &file_flotilla_v1_security_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2227,7 +3154,7 @@ func (x *AddGrantsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddGrantsResponse.ProtoReflect.Descriptor instead.
 func (*AddGrantsResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{30}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *AddGrantsResponse) GetWarnings() []string {
@@ -2252,7 +3179,7 @@ type RemoveGrantsRequest struct {
 
 func (x *RemoveGrantsRequest) Reset() {
 	*x = RemoveGrantsRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[31]
+	mi := &file_flotilla_v1_security_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2264,7 +3191,7 @@ func (x *RemoveGrantsRequest) String() string {
 func (*RemoveGrantsRequest) ProtoMessage() {}
 
 func (x *RemoveGrantsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[31]
+	mi := &file_flotilla_v1_security_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2277,7 +3204,7 @@ func (x *RemoveGrantsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveGrantsRequest.ProtoReflect.Descriptor instead.
 func (*RemoveGrantsRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{31}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *RemoveGrantsRequest) GetSubject() string {
@@ -2310,7 +3237,7 @@ type RemoveGrantsResponse struct {
 
 func (x *RemoveGrantsResponse) Reset() {
 	*x = RemoveGrantsResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[32]
+	mi := &file_flotilla_v1_security_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2322,7 +3249,7 @@ func (x *RemoveGrantsResponse) String() string {
 func (*RemoveGrantsResponse) ProtoMessage() {}
 
 func (x *RemoveGrantsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[32]
+	mi := &file_flotilla_v1_security_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2335,7 +3262,7 @@ func (x *RemoveGrantsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveGrantsResponse.ProtoReflect.Descriptor instead.
 func (*RemoveGrantsResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{32}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{45}
 }
 
 // Asks for a page of subjects with their grants.
@@ -2353,7 +3280,7 @@ type ListGrantsRequest struct {
 
 func (x *ListGrantsRequest) Reset() {
 	*x = ListGrantsRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[33]
+	mi := &file_flotilla_v1_security_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2365,7 +3292,7 @@ func (x *ListGrantsRequest) String() string {
 func (*ListGrantsRequest) ProtoMessage() {}
 
 func (x *ListGrantsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[33]
+	mi := &file_flotilla_v1_security_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2378,7 +3305,7 @@ func (x *ListGrantsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGrantsRequest.ProtoReflect.Descriptor instead.
 func (*ListGrantsRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{33}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ListGrantsRequest) GetSubject() string {
@@ -2417,7 +3344,7 @@ type SubjectGrants struct {
 
 func (x *SubjectGrants) Reset() {
 	*x = SubjectGrants{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[34]
+	mi := &file_flotilla_v1_security_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2429,7 +3356,7 @@ func (x *SubjectGrants) String() string {
 func (*SubjectGrants) ProtoMessage() {}
 
 func (x *SubjectGrants) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[34]
+	mi := &file_flotilla_v1_security_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2442,7 +3369,7 @@ func (x *SubjectGrants) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubjectGrants.ProtoReflect.Descriptor instead.
 func (*SubjectGrants) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{34}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *SubjectGrants) GetSubject() string {
@@ -2479,7 +3406,7 @@ type ListGrantsResponse struct {
 
 func (x *ListGrantsResponse) Reset() {
 	*x = ListGrantsResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[35]
+	mi := &file_flotilla_v1_security_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2491,7 +3418,7 @@ func (x *ListGrantsResponse) String() string {
 func (*ListGrantsResponse) ProtoMessage() {}
 
 func (x *ListGrantsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[35]
+	mi := &file_flotilla_v1_security_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2504,7 +3431,7 @@ func (x *ListGrantsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGrantsResponse.ProtoReflect.Descriptor instead.
 func (*ListGrantsResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{35}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ListGrantsResponse) GetSubjects() []*SubjectGrants {
@@ -2536,7 +3463,7 @@ type CheckAccessRequest struct {
 
 func (x *CheckAccessRequest) Reset() {
 	*x = CheckAccessRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[36]
+	mi := &file_flotilla_v1_security_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2548,7 +3475,7 @@ func (x *CheckAccessRequest) String() string {
 func (*CheckAccessRequest) ProtoMessage() {}
 
 func (x *CheckAccessRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[36]
+	mi := &file_flotilla_v1_security_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2561,7 +3488,7 @@ func (x *CheckAccessRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckAccessRequest.ProtoReflect.Descriptor instead.
 func (*CheckAccessRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{36}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *CheckAccessRequest) GetUser() string {
@@ -2600,7 +3527,7 @@ type CheckAccessResponse struct {
 
 func (x *CheckAccessResponse) Reset() {
 	*x = CheckAccessResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[37]
+	mi := &file_flotilla_v1_security_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2612,7 +3539,7 @@ func (x *CheckAccessResponse) String() string {
 func (*CheckAccessResponse) ProtoMessage() {}
 
 func (x *CheckAccessResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[37]
+	mi := &file_flotilla_v1_security_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2625,7 +3552,7 @@ func (x *CheckAccessResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckAccessResponse.ProtoReflect.Descriptor instead.
 func (*CheckAccessResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{37}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *CheckAccessResponse) GetAllowed() bool {
@@ -2672,7 +3599,7 @@ type Quota struct {
 
 func (x *Quota) Reset() {
 	*x = Quota{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[38]
+	mi := &file_flotilla_v1_security_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2684,7 +3611,7 @@ func (x *Quota) String() string {
 func (*Quota) ProtoMessage() {}
 
 func (x *Quota) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[38]
+	mi := &file_flotilla_v1_security_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2697,7 +3624,7 @@ func (x *Quota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quota.ProtoReflect.Descriptor instead.
 func (*Quota) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{38}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Quota) GetInBytesPerSecond() int64 {
@@ -2743,7 +3670,7 @@ type SetQuotaRequest struct {
 
 func (x *SetQuotaRequest) Reset() {
 	*x = SetQuotaRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[39]
+	mi := &file_flotilla_v1_security_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2755,7 +3682,7 @@ func (x *SetQuotaRequest) String() string {
 func (*SetQuotaRequest) ProtoMessage() {}
 
 func (x *SetQuotaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[39]
+	mi := &file_flotilla_v1_security_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2768,7 +3695,7 @@ func (x *SetQuotaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetQuotaRequest.ProtoReflect.Descriptor instead.
 func (*SetQuotaRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{39}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SetQuotaRequest) GetUser() string {
@@ -2801,7 +3728,7 @@ type SetQuotaResponse struct {
 
 func (x *SetQuotaResponse) Reset() {
 	*x = SetQuotaResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[40]
+	mi := &file_flotilla_v1_security_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2813,7 +3740,7 @@ func (x *SetQuotaResponse) String() string {
 func (*SetQuotaResponse) ProtoMessage() {}
 
 func (x *SetQuotaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[40]
+	mi := &file_flotilla_v1_security_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2826,7 +3753,7 @@ func (x *SetQuotaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetQuotaResponse.ProtoReflect.Descriptor instead.
 func (*SetQuotaResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{40}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{53}
 }
 
 // Asks for a page of quotas.
@@ -2842,7 +3769,7 @@ type ListQuotasRequest struct {
 
 func (x *ListQuotasRequest) Reset() {
 	*x = ListQuotasRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[41]
+	mi := &file_flotilla_v1_security_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2854,7 +3781,7 @@ func (x *ListQuotasRequest) String() string {
 func (*ListQuotasRequest) ProtoMessage() {}
 
 func (x *ListQuotasRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[41]
+	mi := &file_flotilla_v1_security_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2867,7 +3794,7 @@ func (x *ListQuotasRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQuotasRequest.ProtoReflect.Descriptor instead.
 func (*ListQuotasRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{41}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ListQuotasRequest) GetPageSize() int32 {
@@ -2897,7 +3824,7 @@ type UserQuota struct {
 
 func (x *UserQuota) Reset() {
 	*x = UserQuota{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[42]
+	mi := &file_flotilla_v1_security_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2909,7 +3836,7 @@ func (x *UserQuota) String() string {
 func (*UserQuota) ProtoMessage() {}
 
 func (x *UserQuota) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[42]
+	mi := &file_flotilla_v1_security_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2922,7 +3849,7 @@ func (x *UserQuota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserQuota.ProtoReflect.Descriptor instead.
 func (*UserQuota) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{42}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *UserQuota) GetUser() string {
@@ -2952,7 +3879,7 @@ type ListQuotasResponse struct {
 
 func (x *ListQuotasResponse) Reset() {
 	*x = ListQuotasResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[43]
+	mi := &file_flotilla_v1_security_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2964,7 +3891,7 @@ func (x *ListQuotasResponse) String() string {
 func (*ListQuotasResponse) ProtoMessage() {}
 
 func (x *ListQuotasResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[43]
+	mi := &file_flotilla_v1_security_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2977,7 +3904,7 @@ func (x *ListQuotasResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQuotasResponse.ProtoReflect.Descriptor instead.
 func (*ListQuotasResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{43}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ListQuotasResponse) GetQuotas() []*UserQuota {
@@ -3021,7 +3948,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[44]
+	mi := &file_flotilla_v1_security_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3033,7 +3960,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[44]
+	mi := &file_flotilla_v1_security_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3046,7 +3973,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{44}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *AuditEvent) GetTimeMs() int64 {
@@ -3129,7 +4056,7 @@ type ListAuditEventsRequest struct {
 
 func (x *ListAuditEventsRequest) Reset() {
 	*x = ListAuditEventsRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[45]
+	mi := &file_flotilla_v1_security_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3141,7 +4068,7 @@ func (x *ListAuditEventsRequest) String() string {
 func (*ListAuditEventsRequest) ProtoMessage() {}
 
 func (x *ListAuditEventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[45]
+	mi := &file_flotilla_v1_security_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3154,7 +4081,7 @@ func (x *ListAuditEventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditEventsRequest.ProtoReflect.Descriptor instead.
 func (*ListAuditEventsRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{45}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ListAuditEventsRequest) GetSinceMs() int64 {
@@ -3198,7 +4125,7 @@ type ListAuditEventsResponse struct {
 
 func (x *ListAuditEventsResponse) Reset() {
 	*x = ListAuditEventsResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[46]
+	mi := &file_flotilla_v1_security_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3210,7 +4137,7 @@ func (x *ListAuditEventsResponse) String() string {
 func (*ListAuditEventsResponse) ProtoMessage() {}
 
 func (x *ListAuditEventsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[46]
+	mi := &file_flotilla_v1_security_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3223,7 +4150,7 @@ func (x *ListAuditEventsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditEventsResponse.ProtoReflect.Descriptor instead.
 func (*ListAuditEventsResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{46}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ListAuditEventsResponse) GetEvents() []*AuditEvent {
@@ -3251,7 +4178,7 @@ type GetTopicUsageRequest struct {
 
 func (x *GetTopicUsageRequest) Reset() {
 	*x = GetTopicUsageRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[47]
+	mi := &file_flotilla_v1_security_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3263,7 +4190,7 @@ func (x *GetTopicUsageRequest) String() string {
 func (*GetTopicUsageRequest) ProtoMessage() {}
 
 func (x *GetTopicUsageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[47]
+	mi := &file_flotilla_v1_security_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3276,7 +4203,7 @@ func (x *GetTopicUsageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTopicUsageRequest.ProtoReflect.Descriptor instead.
 func (*GetTopicUsageRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{47}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *GetTopicUsageRequest) GetTopic() *TopicRef {
@@ -3307,7 +4234,7 @@ type TopicUsage struct {
 
 func (x *TopicUsage) Reset() {
 	*x = TopicUsage{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[48]
+	mi := &file_flotilla_v1_security_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3319,7 +4246,7 @@ func (x *TopicUsage) String() string {
 func (*TopicUsage) ProtoMessage() {}
 
 func (x *TopicUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[48]
+	mi := &file_flotilla_v1_security_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3332,7 +4259,7 @@ func (x *TopicUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicUsage.ProtoReflect.Descriptor instead.
 func (*TopicUsage) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{48}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *TopicUsage) GetUser() string {
@@ -3390,7 +4317,7 @@ type GetTopicUsageResponse struct {
 
 func (x *GetTopicUsageResponse) Reset() {
 	*x = GetTopicUsageResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[49]
+	mi := &file_flotilla_v1_security_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3402,7 +4329,7 @@ func (x *GetTopicUsageResponse) String() string {
 func (*GetTopicUsageResponse) ProtoMessage() {}
 
 func (x *GetTopicUsageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[49]
+	mi := &file_flotilla_v1_security_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3415,7 +4342,7 @@ func (x *GetTopicUsageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTopicUsageResponse.ProtoReflect.Descriptor instead.
 func (*GetTopicUsageResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{49}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *GetTopicUsageResponse) GetUsages() []*TopicUsage {
@@ -3453,13 +4380,15 @@ type ExportedSubject struct {
 	CreateTimeMs int64 `protobuf:"varint,7,opt,name=create_time_ms,json=createTimeMs,proto3" json:"create_time_ms,omitempty"`
 	// The id of the cluster that it was last imported from. Empty: it was never imported. Ignored in requests.
 	OriginClusterId string `protobuf:"bytes,8,opt,name=origin_cluster_id,json=originClusterId,proto3" json:"origin_cluster_id,omitempty"`
+	// Of a provider's user: the claim "sub" that its name belongs to. Empty: none yet.
+	ProviderSubject string `protobuf:"bytes,10,opt,name=provider_subject,json=providerSubject,proto3" json:"provider_subject,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ExportedSubject) Reset() {
 	*x = ExportedSubject{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[50]
+	mi := &file_flotilla_v1_security_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3471,7 +4400,7 @@ func (x *ExportedSubject) String() string {
 func (*ExportedSubject) ProtoMessage() {}
 
 func (x *ExportedSubject) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[50]
+	mi := &file_flotilla_v1_security_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3484,7 +4413,7 @@ func (x *ExportedSubject) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportedSubject.ProtoReflect.Descriptor instead.
 func (*ExportedSubject) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{50}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ExportedSubject) GetSubject() string {
@@ -3550,6 +4479,13 @@ func (x *ExportedSubject) GetOriginClusterId() string {
 	return ""
 }
 
+func (x *ExportedSubject) GetProviderSubject() string {
+	if x != nil {
+		return x.ProviderSubject
+	}
+	return ""
+}
+
 // The SCRAM credential of a password (RFC 5802).
 type ExportedPassword struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3567,7 +4503,7 @@ type ExportedPassword struct {
 
 func (x *ExportedPassword) Reset() {
 	*x = ExportedPassword{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[51]
+	mi := &file_flotilla_v1_security_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3579,7 +4515,7 @@ func (x *ExportedPassword) String() string {
 func (*ExportedPassword) ProtoMessage() {}
 
 func (x *ExportedPassword) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[51]
+	mi := &file_flotilla_v1_security_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3592,7 +4528,7 @@ func (x *ExportedPassword) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportedPassword.ProtoReflect.Descriptor instead.
 func (*ExportedPassword) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{51}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ExportedPassword) GetSalt() []byte {
@@ -3638,7 +4574,7 @@ type ExportedApiKey struct {
 
 func (x *ExportedApiKey) Reset() {
 	*x = ExportedApiKey{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[52]
+	mi := &file_flotilla_v1_security_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3650,7 +4586,7 @@ func (x *ExportedApiKey) String() string {
 func (*ExportedApiKey) ProtoMessage() {}
 
 func (x *ExportedApiKey) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[52]
+	mi := &file_flotilla_v1_security_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3663,7 +4599,7 @@ func (x *ExportedApiKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportedApiKey.ProtoReflect.Descriptor instead.
 func (*ExportedApiKey) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{52}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ExportedApiKey) GetKeyId() string {
@@ -3703,7 +4639,7 @@ type ExportAccessRequest struct {
 
 func (x *ExportAccessRequest) Reset() {
 	*x = ExportAccessRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[53]
+	mi := &file_flotilla_v1_security_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3715,7 +4651,7 @@ func (x *ExportAccessRequest) String() string {
 func (*ExportAccessRequest) ProtoMessage() {}
 
 func (x *ExportAccessRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[53]
+	mi := &file_flotilla_v1_security_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3728,7 +4664,7 @@ func (x *ExportAccessRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportAccessRequest.ProtoReflect.Descriptor instead.
 func (*ExportAccessRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{53}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ExportAccessRequest) GetPageSize() int32 {
@@ -3768,7 +4704,7 @@ type ExportAccessResponse struct {
 
 func (x *ExportAccessResponse) Reset() {
 	*x = ExportAccessResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[54]
+	mi := &file_flotilla_v1_security_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3780,7 +4716,7 @@ func (x *ExportAccessResponse) String() string {
 func (*ExportAccessResponse) ProtoMessage() {}
 
 func (x *ExportAccessResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[54]
+	mi := &file_flotilla_v1_security_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3793,7 +4729,7 @@ func (x *ExportAccessResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportAccessResponse.ProtoReflect.Descriptor instead.
 func (*ExportAccessResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{54}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ExportAccessResponse) GetSubjects() []*ExportedSubject {
@@ -3834,7 +4770,7 @@ type ImportAccessRequest struct {
 
 func (x *ImportAccessRequest) Reset() {
 	*x = ImportAccessRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[55]
+	mi := &file_flotilla_v1_security_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3846,7 +4782,7 @@ func (x *ImportAccessRequest) String() string {
 func (*ImportAccessRequest) ProtoMessage() {}
 
 func (x *ImportAccessRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[55]
+	mi := &file_flotilla_v1_security_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3859,7 +4795,7 @@ func (x *ImportAccessRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportAccessRequest.ProtoReflect.Descriptor instead.
 func (*ImportAccessRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{55}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ImportAccessRequest) GetOriginClusterId() string {
@@ -3904,7 +4840,7 @@ type ImportAccessResponse struct {
 
 func (x *ImportAccessResponse) Reset() {
 	*x = ImportAccessResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[56]
+	mi := &file_flotilla_v1_security_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3916,7 +4852,7 @@ func (x *ImportAccessResponse) String() string {
 func (*ImportAccessResponse) ProtoMessage() {}
 
 func (x *ImportAccessResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[56]
+	mi := &file_flotilla_v1_security_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3929,7 +4865,7 @@ func (x *ImportAccessResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportAccessResponse.ProtoReflect.Descriptor instead.
 func (*ImportAccessResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{56}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ImportAccessResponse) GetChangedSubjects() []string {
@@ -3950,15 +4886,47 @@ var File_flotilla_v1_security_proto protoreflect.FileDescriptor
 
 const file_flotilla_v1_security_proto_rawDesc = "" +
 	"\n" +
-	"\x1aflotilla/v1/security.proto\x12\vflotilla.v1\x1a\x18flotilla/v1/common.proto\x1a\x18flotilla/v1/errors.proto\"T\n" +
+	"\x1aflotilla/v1/security.proto\x12\vflotilla.v1\x1a\x18flotilla/v1/common.proto\x1a\x18flotilla/v1/errors.proto\"\xbe\x01\n" +
 	"\fLoginRequest\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x1a\n" +
 	"\bpassword\x18\x02 \x01(\tR\bpassword\x12\x14\n" +
-	"\x05renew\x18\x03 \x01(\tR\x05renew\"F\n" +
+	"\x05renew\x18\x03 \x01(\tR\x05renew\x12%\n" +
+	"\x0eprovider_token\x18\x04 \x01(\tR\rproviderToken\x12A\n" +
+	"\x0eprovider_grant\x18\x05 \x01(\v2\x1a.flotilla.v1.ProviderGrantR\rproviderGrant\"\xc2\x01\n" +
+	"\rProviderGrant\x12\x1a\n" +
+	"\bprovider\x18\x01 \x01(\tR\bprovider\x12\x12\n" +
+	"\x04code\x18\x02 \x01(\tR\x04code\x12#\n" +
+	"\rcode_verifier\x18\x03 \x01(\tR\fcodeVerifier\x12!\n" +
+	"\fredirect_uri\x18\x04 \x01(\tR\vredirectUri\x12\x14\n" +
+	"\x05nonce\x18\x05 \x01(\tR\x05nonce\x12#\n" +
+	"\rrefresh_token\x18\x06 \x01(\tR\frefreshToken\"k\n" +
 	"\rLoginResponse\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\tR\x05token\x12\x1f\n" +
 	"\vlifetime_ms\x18\x02 \x01(\x03R\n" +
-	"lifetimeMs\"\x91\x01\n" +
+	"lifetimeMs\x12#\n" +
+	"\rrefresh_token\x18\x03 \x01(\tR\frefreshToken\"\x1c\n" +
+	"\x1aListSignInProvidersRequest\"X\n" +
+	"\x1bListSignInProvidersResponse\x129\n" +
+	"\tproviders\x18\x01 \x03(\v2\x1b.flotilla.v1.SignInProviderR\tproviders\"\xba\x02\n" +
+	"\x0eSignInProvider\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
+	"\x06issuer\x18\x02 \x01(\tR\x06issuer\x12\x1b\n" +
+	"\tclient_id\x18\x03 \x01(\tR\bclientId\x12\x14\n" +
+	"\x05scope\x18\x04 \x01(\tR\x05scope\x125\n" +
+	"\x16authorization_endpoint\x18\x05 \x01(\tR\x15authorizationEndpoint\x12B\n" +
+	"\x1ddevice_authorization_endpoint\x18\x06 \x01(\tR\x1bdeviceAuthorizationEndpoint\x12%\n" +
+	"\x0etoken_endpoint\x18\a \x01(\tR\rtokenEndpoint\x12'\n" +
+	"\x0fca_certificates\x18\b \x01(\tR\x0ecaCertificates\"<\n" +
+	"\x13ExplainTokenRequest\x12%\n" +
+	"\x0eprovider_token\x18\x01 \x01(\tR\rproviderToken\"c\n" +
+	"\x14ExplainTokenResponse\x12\x1a\n" +
+	"\baccepted\x18\x01 \x01(\bR\baccepted\x12/\n" +
+	"\x06checks\x18\x02 \x03(\v2\x17.flotilla.v1.TokenCheckR\x06checks\"P\n" +
+	"\n" +
+	"TokenCheck\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
+	"\x06passed\x18\x02 \x01(\bR\x06passed\x12\x16\n" +
+	"\x06detail\x18\x03 \x01(\tR\x06detail\"\x91\x01\n" +
 	"\x13AuthenticateRequest\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\fR\x06secret\x12+\n" +
@@ -3995,10 +4963,40 @@ const file_flotilla_v1_security_proto_rawDesc = "" +
 	"\x11token_lifetime_ms\x18\x02 \x01(\x03R\x0ftokenLifetimeMs\x12,\n" +
 	"\x12audit_retention_ms\x18\x03 \x01(\x03R\x10auditRetentionMs\x12+\n" +
 	"\x11certificate_rules\x18\x04 \x03(\tR\x10certificateRules\"\x10\n" +
-	"\x0eGetAuthRequest\"p\n" +
+	"\x0eGetAuthRequest\"\xad\x01\n" +
 	"\x0fGetAuthResponse\x125\n" +
 	"\bsettings\x18\x01 \x01(\v2\x19.flotilla.v1.AuthSettingsR\bsettings\x12&\n" +
-	"\x0eadministrators\x18\x02 \x03(\tR\x0eadministrators\"\x7f\n" +
+	"\x0eadministrators\x18\x02 \x03(\tR\x0eadministrators\x12;\n" +
+	"\tproviders\x18\x03 \x03(\v2\x1d.flotilla.v1.IdentityProviderR\tproviders\"\xf9\x02\n" +
+	"\x10IdentityProvider\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
+	"\x06issuer\x18\x02 \x01(\tR\x06issuer\x12\x1a\n" +
+	"\baudience\x18\x03 \x01(\tR\baudience\x12\x1d\n" +
+	"\n" +
+	"name_claim\x18\x04 \x01(\tR\tnameClaim\x12!\n" +
+	"\fgroups_claim\x18\x05 \x01(\tR\vgroupsClaim\x124\n" +
+	"\n" +
+	"role_rules\x18\x06 \x03(\v2\x15.flotilla.v1.RoleRuleR\troleRules\x12\x1b\n" +
+	"\tclient_id\x18\a \x01(\tR\bclientId\x12\x14\n" +
+	"\x05scope\x18\b \x01(\tR\x05scope\x12'\n" +
+	"\x0fca_certificates\x18\t \x01(\tR\x0ecaCertificates\x125\n" +
+	"\n" +
+	"key_source\x18\n" +
+	" \x01(\x0e2\x16.flotilla.v1.KeySourceR\tkeySource\x12\x12\n" +
+	"\x04keys\x18\v \x01(\tR\x04keys\"4\n" +
+	"\bRoleRule\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\x12\x12\n" +
+	"\x04role\x18\x02 \x01(\tR\x04role\"i\n" +
+	"\x12SetProviderRequest\x129\n" +
+	"\bprovider\x18\x01 \x01(\v2\x1d.flotilla.v1.IdentityProviderR\bprovider\x12\x18\n" +
+	"\areplace\x18\x02 \x01(\bR\areplace\"1\n" +
+	"\x13SetProviderResponse\x12\x1a\n" +
+	"\bwarnings\x18\x01 \x03(\tR\bwarnings\"J\n" +
+	"\x15DeleteProviderRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
+	"\n" +
+	"request_id\x18\x02 \x01(\tR\trequestId\"\x18\n" +
+	"\x16DeleteProviderResponse\"\x7f\n" +
 	"\x11UpdateAuthRequest\x125\n" +
 	"\bsettings\x18\x01 \x01(\v2\x19.flotilla.v1.AuthSettingsR\bsettings\x12\x1d\n" +
 	"\n" +
@@ -4158,7 +5156,7 @@ const file_flotilla_v1_security_proto_rawDesc = "" +
 	"lastTimeMs\"t\n" +
 	"\x15GetTopicUsageResponse\x12/\n" +
 	"\x06usages\x18\x01 \x03(\v2\x17.flotilla.v1.TopicUsageR\x06usages\x12*\n" +
-	"\x11recorded_since_ms\x18\x02 \x01(\x03R\x0frecordedSinceMs\"\x9d\x03\n" +
+	"\x11recorded_since_ms\x18\x02 \x01(\x03R\x0frecordedSinceMs\"\xc8\x03\n" +
 	"\x0fExportedSubject\x12\x18\n" +
 	"\asubject\x18\x01 \x01(\tR\asubject\x12*\n" +
 	"\x06grants\x18\x02 \x03(\v2\x12.flotilla.v1.GrantR\x06grants\x12\x14\n" +
@@ -4168,7 +5166,9 @@ const file_flotilla_v1_security_proto_rawDesc = "" +
 	"\x04keys\x18\x05 \x03(\v2\x1b.flotilla.v1.ExportedApiKeyR\x04keys\x12(\n" +
 	"\x05quota\x18\x06 \x01(\v2\x12.flotilla.v1.QuotaR\x05quota\x12$\n" +
 	"\x0ecreate_time_ms\x18\a \x01(\x03R\fcreateTimeMs\x12*\n" +
-	"\x11origin_cluster_id\x18\b \x01(\tR\x0foriginClusterId\"\x84\x01\n" +
+	"\x11origin_cluster_id\x18\b \x01(\tR\x0foriginClusterId\x12)\n" +
+	"\x10provider_subject\x18\n" +
+	" \x01(\tR\x0fproviderSubject\"\x84\x01\n" +
 	"\x10ExportedPassword\x12\x12\n" +
 	"\x04salt\x18\x01 \x01(\fR\x04salt\x12\x1e\n" +
 	"\n" +
@@ -4207,7 +5207,12 @@ const file_flotilla_v1_security_proto_rawDesc = "" +
 	"\x15AUTH_MODE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rAUTH_MODE_OFF\x10\x01\x12\x13\n" +
 	"\x0fAUTH_MODE_TRIAL\x10\x02\x12\x10\n" +
-	"\fAUTH_MODE_ON\x10\x03*\xa9\x02\n" +
+	"\fAUTH_MODE_ON\x10\x03*s\n" +
+	"\tKeySource\x12\x1a\n" +
+	"\x16KEY_SOURCE_UNSPECIFIED\x10\x00\x12\x18\n" +
+	"\x14KEY_SOURCE_DISCOVERY\x10\x01\x12\x15\n" +
+	"\x11KEY_SOURCE_STATIC\x10\x02\x12\x19\n" +
+	"\x15KEY_SOURCE_KUBERNETES\x10\x03*\xa9\x02\n" +
 	"\x06Action\x12\x16\n" +
 	"\x12ACTION_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vACTION_READ\x10\x01\x12\x10\n" +
@@ -4237,17 +5242,22 @@ const file_flotilla_v1_security_proto_rawDesc = "" +
 	"\x11AUDIT_KIND_CHANGE\x10\x01\x12\x16\n" +
 	"\x12AUDIT_KIND_REFUSED\x10\x02\x12\x1b\n" +
 	"\x17AUDIT_KIND_WOULD_REFUSE\x10\x03\x12\x13\n" +
-	"\x0fAUDIT_KIND_LOST\x10\x042\xe4\x02\n" +
+	"\x0fAUDIT_KIND_LOST\x10\x042\xb3\x04\n" +
 	"\fLoginService\x12F\n" +
 	"\x05Login\x12\x19.flotilla.v1.LoginRequest\x1a\x1a.flotilla.v1.LoginResponse\"\x06\x92\xb5\x18\x02\b\x01\x12[\n" +
 	"\fAuthenticate\x12 .flotilla.v1.AuthenticateRequest\x1a!.flotilla.v1.AuthenticateResponse\"\x06\x92\xb5\x18\x02\b\x01\x12U\n" +
 	"\n" +
-	"LoginScram\x12\x1e.flotilla.v1.LoginScramRequest\x1a\x1f.flotilla.v1.LoginScramResponse\"\x06\x92\xb5\x18\x02\b\x01\x12X\n" +
-	"\vGetIdentity\x12\x1f.flotilla.v1.GetIdentityRequest\x1a .flotilla.v1.GetIdentityResponse\"\x06\x92\xb5\x18\x02\b\x012\xb3\r\n" +
+	"LoginScram\x12\x1e.flotilla.v1.LoginScramRequest\x1a\x1f.flotilla.v1.LoginScramResponse\"\x06\x92\xb5\x18\x02\b\x01\x12p\n" +
+	"\x13ListSignInProviders\x12'.flotilla.v1.ListSignInProvidersRequest\x1a(.flotilla.v1.ListSignInProvidersResponse\"\x06\x92\xb5\x18\x02\b\x01\x12[\n" +
+	"\fExplainToken\x12 .flotilla.v1.ExplainTokenRequest\x1a!.flotilla.v1.ExplainTokenResponse\"\x06\x92\xb5\x18\x02\b\x01\x12X\n" +
+	"\vGetIdentity\x12\x1f.flotilla.v1.GetIdentityRequest\x1a .flotilla.v1.GetIdentityResponse\"\x06\x92\xb5\x18\x02\b\x012\xfc\x0e\n" +
 	"\x0fSecurityService\x12L\n" +
 	"\aGetAuth\x12\x1b.flotilla.v1.GetAuthRequest\x1a\x1c.flotilla.v1.GetAuthResponse\"\x06\x92\xb5\x18\x02\b\x01\x12a\n" +
 	"\n" +
 	"UpdateAuth\x12\x1e.flotilla.v1.UpdateAuthRequest\x1a\x1f.flotilla.v1.UpdateAuthResponse\"\x12\x92\xb5\x18\x0e\b\x03\x12\n" +
+	"request_id\x12X\n" +
+	"\vSetProvider\x12\x1f.flotilla.v1.SetProviderRequest\x1a .flotilla.v1.SetProviderResponse\"\x06\x92\xb5\x18\x02\b\x02\x12m\n" +
+	"\x0eDeleteProvider\x12\".flotilla.v1.DeleteProviderRequest\x1a#.flotilla.v1.DeleteProviderResponse\"\x12\x92\xb5\x18\x0e\b\x03\x12\n" +
 	"request_id\x12a\n" +
 	"\n" +
 	"CreateUser\x12\x1e.flotilla.v1.CreateUserRequest\x1a\x1f.flotilla.v1.CreateUserResponse\"\x12\x92\xb5\x18\x0e\b\x03\x12\n" +
@@ -4291,158 +5301,187 @@ func file_flotilla_v1_security_proto_rawDescGZIP() []byte {
 	return file_flotilla_v1_security_proto_rawDescData
 }
 
-var file_flotilla_v1_security_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_flotilla_v1_security_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
+var file_flotilla_v1_security_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
+var file_flotilla_v1_security_proto_msgTypes = make([]protoimpl.MessageInfo, 70)
 var file_flotilla_v1_security_proto_goTypes = []any{
-	(ScramMechanism)(0),             // 0: flotilla.v1.ScramMechanism
-	(AuthMode)(0),                   // 1: flotilla.v1.AuthMode
-	(Action)(0),                     // 2: flotilla.v1.Action
-	(ResourceKind)(0),               // 3: flotilla.v1.ResourceKind
-	(AuditKind)(0),                  // 4: flotilla.v1.AuditKind
-	(*LoginRequest)(nil),            // 5: flotilla.v1.LoginRequest
-	(*LoginResponse)(nil),           // 6: flotilla.v1.LoginResponse
-	(*AuthenticateRequest)(nil),     // 7: flotilla.v1.AuthenticateRequest
-	(*AuthenticateResponse)(nil),    // 8: flotilla.v1.AuthenticateResponse
-	(*LoginScramRequest)(nil),       // 9: flotilla.v1.LoginScramRequest
-	(*ScramCredential)(nil),         // 10: flotilla.v1.ScramCredential
-	(*LoginScramResponse)(nil),      // 11: flotilla.v1.LoginScramResponse
-	(*GetIdentityRequest)(nil),      // 12: flotilla.v1.GetIdentityRequest
-	(*GetIdentityResponse)(nil),     // 13: flotilla.v1.GetIdentityResponse
-	(*AuthSettings)(nil),            // 14: flotilla.v1.AuthSettings
-	(*GetAuthRequest)(nil),          // 15: flotilla.v1.GetAuthRequest
-	(*GetAuthResponse)(nil),         // 16: flotilla.v1.GetAuthResponse
-	(*UpdateAuthRequest)(nil),       // 17: flotilla.v1.UpdateAuthRequest
-	(*UpdateAuthResponse)(nil),      // 18: flotilla.v1.UpdateAuthResponse
-	(*User)(nil),                    // 19: flotilla.v1.User
-	(*ApiKey)(nil),                  // 20: flotilla.v1.ApiKey
-	(*CreateUserRequest)(nil),       // 21: flotilla.v1.CreateUserRequest
-	(*CreateUserResponse)(nil),      // 22: flotilla.v1.CreateUserResponse
-	(*UpdateUserRequest)(nil),       // 23: flotilla.v1.UpdateUserRequest
-	(*UpdateUserResponse)(nil),      // 24: flotilla.v1.UpdateUserResponse
-	(*DeleteUserRequest)(nil),       // 25: flotilla.v1.DeleteUserRequest
-	(*DeleteUserResponse)(nil),      // 26: flotilla.v1.DeleteUserResponse
-	(*ListUsersRequest)(nil),        // 27: flotilla.v1.ListUsersRequest
-	(*ListUsersResponse)(nil),       // 28: flotilla.v1.ListUsersResponse
-	(*CreateApiKeyRequest)(nil),     // 29: flotilla.v1.CreateApiKeyRequest
-	(*CreateApiKeyResponse)(nil),    // 30: flotilla.v1.CreateApiKeyResponse
-	(*DeleteApiKeyRequest)(nil),     // 31: flotilla.v1.DeleteApiKeyRequest
-	(*DeleteApiKeyResponse)(nil),    // 32: flotilla.v1.DeleteApiKeyResponse
-	(*Grant)(nil),                   // 33: flotilla.v1.Grant
-	(*AddGrantsRequest)(nil),        // 34: flotilla.v1.AddGrantsRequest
-	(*AddGrantsResponse)(nil),       // 35: flotilla.v1.AddGrantsResponse
-	(*RemoveGrantsRequest)(nil),     // 36: flotilla.v1.RemoveGrantsRequest
-	(*RemoveGrantsResponse)(nil),    // 37: flotilla.v1.RemoveGrantsResponse
-	(*ListGrantsRequest)(nil),       // 38: flotilla.v1.ListGrantsRequest
-	(*SubjectGrants)(nil),           // 39: flotilla.v1.SubjectGrants
-	(*ListGrantsResponse)(nil),      // 40: flotilla.v1.ListGrantsResponse
-	(*CheckAccessRequest)(nil),      // 41: flotilla.v1.CheckAccessRequest
-	(*CheckAccessResponse)(nil),     // 42: flotilla.v1.CheckAccessResponse
-	(*Quota)(nil),                   // 43: flotilla.v1.Quota
-	(*SetQuotaRequest)(nil),         // 44: flotilla.v1.SetQuotaRequest
-	(*SetQuotaResponse)(nil),        // 45: flotilla.v1.SetQuotaResponse
-	(*ListQuotasRequest)(nil),       // 46: flotilla.v1.ListQuotasRequest
-	(*UserQuota)(nil),               // 47: flotilla.v1.UserQuota
-	(*ListQuotasResponse)(nil),      // 48: flotilla.v1.ListQuotasResponse
-	(*AuditEvent)(nil),              // 49: flotilla.v1.AuditEvent
-	(*ListAuditEventsRequest)(nil),  // 50: flotilla.v1.ListAuditEventsRequest
-	(*ListAuditEventsResponse)(nil), // 51: flotilla.v1.ListAuditEventsResponse
-	(*GetTopicUsageRequest)(nil),    // 52: flotilla.v1.GetTopicUsageRequest
-	(*TopicUsage)(nil),              // 53: flotilla.v1.TopicUsage
-	(*GetTopicUsageResponse)(nil),   // 54: flotilla.v1.GetTopicUsageResponse
-	(*ExportedSubject)(nil),         // 55: flotilla.v1.ExportedSubject
-	(*ExportedPassword)(nil),        // 56: flotilla.v1.ExportedPassword
-	(*ExportedApiKey)(nil),          // 57: flotilla.v1.ExportedApiKey
-	(*ExportAccessRequest)(nil),     // 58: flotilla.v1.ExportAccessRequest
-	(*ExportAccessResponse)(nil),    // 59: flotilla.v1.ExportAccessResponse
-	(*ImportAccessRequest)(nil),     // 60: flotilla.v1.ImportAccessRequest
-	(*ImportAccessResponse)(nil),    // 61: flotilla.v1.ImportAccessResponse
-	(*TopicRef)(nil),                // 62: flotilla.v1.TopicRef
+	(ScramMechanism)(0),                 // 0: flotilla.v1.ScramMechanism
+	(AuthMode)(0),                       // 1: flotilla.v1.AuthMode
+	(KeySource)(0),                      // 2: flotilla.v1.KeySource
+	(Action)(0),                         // 3: flotilla.v1.Action
+	(ResourceKind)(0),                   // 4: flotilla.v1.ResourceKind
+	(AuditKind)(0),                      // 5: flotilla.v1.AuditKind
+	(*LoginRequest)(nil),                // 6: flotilla.v1.LoginRequest
+	(*ProviderGrant)(nil),               // 7: flotilla.v1.ProviderGrant
+	(*LoginResponse)(nil),               // 8: flotilla.v1.LoginResponse
+	(*ListSignInProvidersRequest)(nil),  // 9: flotilla.v1.ListSignInProvidersRequest
+	(*ListSignInProvidersResponse)(nil), // 10: flotilla.v1.ListSignInProvidersResponse
+	(*SignInProvider)(nil),              // 11: flotilla.v1.SignInProvider
+	(*ExplainTokenRequest)(nil),         // 12: flotilla.v1.ExplainTokenRequest
+	(*ExplainTokenResponse)(nil),        // 13: flotilla.v1.ExplainTokenResponse
+	(*TokenCheck)(nil),                  // 14: flotilla.v1.TokenCheck
+	(*AuthenticateRequest)(nil),         // 15: flotilla.v1.AuthenticateRequest
+	(*AuthenticateResponse)(nil),        // 16: flotilla.v1.AuthenticateResponse
+	(*LoginScramRequest)(nil),           // 17: flotilla.v1.LoginScramRequest
+	(*ScramCredential)(nil),             // 18: flotilla.v1.ScramCredential
+	(*LoginScramResponse)(nil),          // 19: flotilla.v1.LoginScramResponse
+	(*GetIdentityRequest)(nil),          // 20: flotilla.v1.GetIdentityRequest
+	(*GetIdentityResponse)(nil),         // 21: flotilla.v1.GetIdentityResponse
+	(*AuthSettings)(nil),                // 22: flotilla.v1.AuthSettings
+	(*GetAuthRequest)(nil),              // 23: flotilla.v1.GetAuthRequest
+	(*GetAuthResponse)(nil),             // 24: flotilla.v1.GetAuthResponse
+	(*IdentityProvider)(nil),            // 25: flotilla.v1.IdentityProvider
+	(*RoleRule)(nil),                    // 26: flotilla.v1.RoleRule
+	(*SetProviderRequest)(nil),          // 27: flotilla.v1.SetProviderRequest
+	(*SetProviderResponse)(nil),         // 28: flotilla.v1.SetProviderResponse
+	(*DeleteProviderRequest)(nil),       // 29: flotilla.v1.DeleteProviderRequest
+	(*DeleteProviderResponse)(nil),      // 30: flotilla.v1.DeleteProviderResponse
+	(*UpdateAuthRequest)(nil),           // 31: flotilla.v1.UpdateAuthRequest
+	(*UpdateAuthResponse)(nil),          // 32: flotilla.v1.UpdateAuthResponse
+	(*User)(nil),                        // 33: flotilla.v1.User
+	(*ApiKey)(nil),                      // 34: flotilla.v1.ApiKey
+	(*CreateUserRequest)(nil),           // 35: flotilla.v1.CreateUserRequest
+	(*CreateUserResponse)(nil),          // 36: flotilla.v1.CreateUserResponse
+	(*UpdateUserRequest)(nil),           // 37: flotilla.v1.UpdateUserRequest
+	(*UpdateUserResponse)(nil),          // 38: flotilla.v1.UpdateUserResponse
+	(*DeleteUserRequest)(nil),           // 39: flotilla.v1.DeleteUserRequest
+	(*DeleteUserResponse)(nil),          // 40: flotilla.v1.DeleteUserResponse
+	(*ListUsersRequest)(nil),            // 41: flotilla.v1.ListUsersRequest
+	(*ListUsersResponse)(nil),           // 42: flotilla.v1.ListUsersResponse
+	(*CreateApiKeyRequest)(nil),         // 43: flotilla.v1.CreateApiKeyRequest
+	(*CreateApiKeyResponse)(nil),        // 44: flotilla.v1.CreateApiKeyResponse
+	(*DeleteApiKeyRequest)(nil),         // 45: flotilla.v1.DeleteApiKeyRequest
+	(*DeleteApiKeyResponse)(nil),        // 46: flotilla.v1.DeleteApiKeyResponse
+	(*Grant)(nil),                       // 47: flotilla.v1.Grant
+	(*AddGrantsRequest)(nil),            // 48: flotilla.v1.AddGrantsRequest
+	(*AddGrantsResponse)(nil),           // 49: flotilla.v1.AddGrantsResponse
+	(*RemoveGrantsRequest)(nil),         // 50: flotilla.v1.RemoveGrantsRequest
+	(*RemoveGrantsResponse)(nil),        // 51: flotilla.v1.RemoveGrantsResponse
+	(*ListGrantsRequest)(nil),           // 52: flotilla.v1.ListGrantsRequest
+	(*SubjectGrants)(nil),               // 53: flotilla.v1.SubjectGrants
+	(*ListGrantsResponse)(nil),          // 54: flotilla.v1.ListGrantsResponse
+	(*CheckAccessRequest)(nil),          // 55: flotilla.v1.CheckAccessRequest
+	(*CheckAccessResponse)(nil),         // 56: flotilla.v1.CheckAccessResponse
+	(*Quota)(nil),                       // 57: flotilla.v1.Quota
+	(*SetQuotaRequest)(nil),             // 58: flotilla.v1.SetQuotaRequest
+	(*SetQuotaResponse)(nil),            // 59: flotilla.v1.SetQuotaResponse
+	(*ListQuotasRequest)(nil),           // 60: flotilla.v1.ListQuotasRequest
+	(*UserQuota)(nil),                   // 61: flotilla.v1.UserQuota
+	(*ListQuotasResponse)(nil),          // 62: flotilla.v1.ListQuotasResponse
+	(*AuditEvent)(nil),                  // 63: flotilla.v1.AuditEvent
+	(*ListAuditEventsRequest)(nil),      // 64: flotilla.v1.ListAuditEventsRequest
+	(*ListAuditEventsResponse)(nil),     // 65: flotilla.v1.ListAuditEventsResponse
+	(*GetTopicUsageRequest)(nil),        // 66: flotilla.v1.GetTopicUsageRequest
+	(*TopicUsage)(nil),                  // 67: flotilla.v1.TopicUsage
+	(*GetTopicUsageResponse)(nil),       // 68: flotilla.v1.GetTopicUsageResponse
+	(*ExportedSubject)(nil),             // 69: flotilla.v1.ExportedSubject
+	(*ExportedPassword)(nil),            // 70: flotilla.v1.ExportedPassword
+	(*ExportedApiKey)(nil),              // 71: flotilla.v1.ExportedApiKey
+	(*ExportAccessRequest)(nil),         // 72: flotilla.v1.ExportAccessRequest
+	(*ExportAccessResponse)(nil),        // 73: flotilla.v1.ExportAccessResponse
+	(*ImportAccessRequest)(nil),         // 74: flotilla.v1.ImportAccessRequest
+	(*ImportAccessResponse)(nil),        // 75: flotilla.v1.ImportAccessResponse
+	(*TopicRef)(nil),                    // 76: flotilla.v1.TopicRef
 }
 var file_flotilla_v1_security_proto_depIdxs = []int32{
-	0,  // 0: flotilla.v1.LoginScramRequest.mechanism:type_name -> flotilla.v1.ScramMechanism
-	0,  // 1: flotilla.v1.ScramCredential.mechanism:type_name -> flotilla.v1.ScramMechanism
-	1,  // 2: flotilla.v1.GetIdentityResponse.mode:type_name -> flotilla.v1.AuthMode
-	33, // 3: flotilla.v1.GetIdentityResponse.grants:type_name -> flotilla.v1.Grant
-	1,  // 4: flotilla.v1.AuthSettings.mode:type_name -> flotilla.v1.AuthMode
-	14, // 5: flotilla.v1.GetAuthResponse.settings:type_name -> flotilla.v1.AuthSettings
-	14, // 6: flotilla.v1.UpdateAuthRequest.settings:type_name -> flotilla.v1.AuthSettings
-	20, // 7: flotilla.v1.User.keys:type_name -> flotilla.v1.ApiKey
-	10, // 8: flotilla.v1.User.scram_credentials:type_name -> flotilla.v1.ScramCredential
-	10, // 9: flotilla.v1.CreateUserRequest.scram_credentials:type_name -> flotilla.v1.ScramCredential
-	10, // 10: flotilla.v1.UpdateUserRequest.scram_credentials:type_name -> flotilla.v1.ScramCredential
-	19, // 11: flotilla.v1.ListUsersResponse.users:type_name -> flotilla.v1.User
-	2,  // 12: flotilla.v1.Grant.action:type_name -> flotilla.v1.Action
-	3,  // 13: flotilla.v1.Grant.kind:type_name -> flotilla.v1.ResourceKind
-	33, // 14: flotilla.v1.AddGrantsRequest.grants:type_name -> flotilla.v1.Grant
-	33, // 15: flotilla.v1.RemoveGrantsRequest.grants:type_name -> flotilla.v1.Grant
-	33, // 16: flotilla.v1.SubjectGrants.grants:type_name -> flotilla.v1.Grant
-	33, // 17: flotilla.v1.SubjectGrants.dangling_grants:type_name -> flotilla.v1.Grant
-	39, // 18: flotilla.v1.ListGrantsResponse.subjects:type_name -> flotilla.v1.SubjectGrants
-	33, // 19: flotilla.v1.CheckAccessRequest.wanted:type_name -> flotilla.v1.Grant
-	33, // 20: flotilla.v1.CheckAccessRequest.batch:type_name -> flotilla.v1.Grant
-	43, // 21: flotilla.v1.SetQuotaRequest.quota:type_name -> flotilla.v1.Quota
-	43, // 22: flotilla.v1.UserQuota.quota:type_name -> flotilla.v1.Quota
-	47, // 23: flotilla.v1.ListQuotasResponse.quotas:type_name -> flotilla.v1.UserQuota
-	4,  // 24: flotilla.v1.AuditEvent.kind:type_name -> flotilla.v1.AuditKind
-	49, // 25: flotilla.v1.ListAuditEventsResponse.events:type_name -> flotilla.v1.AuditEvent
-	62, // 26: flotilla.v1.GetTopicUsageRequest.topic:type_name -> flotilla.v1.TopicRef
-	53, // 27: flotilla.v1.GetTopicUsageResponse.usages:type_name -> flotilla.v1.TopicUsage
-	33, // 28: flotilla.v1.ExportedSubject.grants:type_name -> flotilla.v1.Grant
-	56, // 29: flotilla.v1.ExportedSubject.password:type_name -> flotilla.v1.ExportedPassword
-	56, // 30: flotilla.v1.ExportedSubject.password_sha512:type_name -> flotilla.v1.ExportedPassword
-	57, // 31: flotilla.v1.ExportedSubject.keys:type_name -> flotilla.v1.ExportedApiKey
-	43, // 32: flotilla.v1.ExportedSubject.quota:type_name -> flotilla.v1.Quota
-	55, // 33: flotilla.v1.ExportAccessResponse.subjects:type_name -> flotilla.v1.ExportedSubject
-	55, // 34: flotilla.v1.ImportAccessRequest.subjects:type_name -> flotilla.v1.ExportedSubject
-	5,  // 35: flotilla.v1.LoginService.Login:input_type -> flotilla.v1.LoginRequest
-	7,  // 36: flotilla.v1.LoginService.Authenticate:input_type -> flotilla.v1.AuthenticateRequest
-	9,  // 37: flotilla.v1.LoginService.LoginScram:input_type -> flotilla.v1.LoginScramRequest
-	12, // 38: flotilla.v1.LoginService.GetIdentity:input_type -> flotilla.v1.GetIdentityRequest
-	15, // 39: flotilla.v1.SecurityService.GetAuth:input_type -> flotilla.v1.GetAuthRequest
-	17, // 40: flotilla.v1.SecurityService.UpdateAuth:input_type -> flotilla.v1.UpdateAuthRequest
-	21, // 41: flotilla.v1.SecurityService.CreateUser:input_type -> flotilla.v1.CreateUserRequest
-	23, // 42: flotilla.v1.SecurityService.UpdateUser:input_type -> flotilla.v1.UpdateUserRequest
-	25, // 43: flotilla.v1.SecurityService.DeleteUser:input_type -> flotilla.v1.DeleteUserRequest
-	27, // 44: flotilla.v1.SecurityService.ListUsers:input_type -> flotilla.v1.ListUsersRequest
-	29, // 45: flotilla.v1.SecurityService.CreateApiKey:input_type -> flotilla.v1.CreateApiKeyRequest
-	31, // 46: flotilla.v1.SecurityService.DeleteApiKey:input_type -> flotilla.v1.DeleteApiKeyRequest
-	34, // 47: flotilla.v1.SecurityService.AddGrants:input_type -> flotilla.v1.AddGrantsRequest
-	36, // 48: flotilla.v1.SecurityService.RemoveGrants:input_type -> flotilla.v1.RemoveGrantsRequest
-	38, // 49: flotilla.v1.SecurityService.ListGrants:input_type -> flotilla.v1.ListGrantsRequest
-	41, // 50: flotilla.v1.SecurityService.CheckAccess:input_type -> flotilla.v1.CheckAccessRequest
-	44, // 51: flotilla.v1.SecurityService.SetQuota:input_type -> flotilla.v1.SetQuotaRequest
-	46, // 52: flotilla.v1.SecurityService.ListQuotas:input_type -> flotilla.v1.ListQuotasRequest
-	50, // 53: flotilla.v1.SecurityService.ListAuditEvents:input_type -> flotilla.v1.ListAuditEventsRequest
-	52, // 54: flotilla.v1.SecurityService.GetTopicUsage:input_type -> flotilla.v1.GetTopicUsageRequest
-	58, // 55: flotilla.v1.SecurityService.ExportAccess:input_type -> flotilla.v1.ExportAccessRequest
-	60, // 56: flotilla.v1.SecurityService.ImportAccess:input_type -> flotilla.v1.ImportAccessRequest
-	6,  // 57: flotilla.v1.LoginService.Login:output_type -> flotilla.v1.LoginResponse
-	8,  // 58: flotilla.v1.LoginService.Authenticate:output_type -> flotilla.v1.AuthenticateResponse
-	11, // 59: flotilla.v1.LoginService.LoginScram:output_type -> flotilla.v1.LoginScramResponse
-	13, // 60: flotilla.v1.LoginService.GetIdentity:output_type -> flotilla.v1.GetIdentityResponse
-	16, // 61: flotilla.v1.SecurityService.GetAuth:output_type -> flotilla.v1.GetAuthResponse
-	18, // 62: flotilla.v1.SecurityService.UpdateAuth:output_type -> flotilla.v1.UpdateAuthResponse
-	22, // 63: flotilla.v1.SecurityService.CreateUser:output_type -> flotilla.v1.CreateUserResponse
-	24, // 64: flotilla.v1.SecurityService.UpdateUser:output_type -> flotilla.v1.UpdateUserResponse
-	26, // 65: flotilla.v1.SecurityService.DeleteUser:output_type -> flotilla.v1.DeleteUserResponse
-	28, // 66: flotilla.v1.SecurityService.ListUsers:output_type -> flotilla.v1.ListUsersResponse
-	30, // 67: flotilla.v1.SecurityService.CreateApiKey:output_type -> flotilla.v1.CreateApiKeyResponse
-	32, // 68: flotilla.v1.SecurityService.DeleteApiKey:output_type -> flotilla.v1.DeleteApiKeyResponse
-	35, // 69: flotilla.v1.SecurityService.AddGrants:output_type -> flotilla.v1.AddGrantsResponse
-	37, // 70: flotilla.v1.SecurityService.RemoveGrants:output_type -> flotilla.v1.RemoveGrantsResponse
-	40, // 71: flotilla.v1.SecurityService.ListGrants:output_type -> flotilla.v1.ListGrantsResponse
-	42, // 72: flotilla.v1.SecurityService.CheckAccess:output_type -> flotilla.v1.CheckAccessResponse
-	45, // 73: flotilla.v1.SecurityService.SetQuota:output_type -> flotilla.v1.SetQuotaResponse
-	48, // 74: flotilla.v1.SecurityService.ListQuotas:output_type -> flotilla.v1.ListQuotasResponse
-	51, // 75: flotilla.v1.SecurityService.ListAuditEvents:output_type -> flotilla.v1.ListAuditEventsResponse
-	54, // 76: flotilla.v1.SecurityService.GetTopicUsage:output_type -> flotilla.v1.GetTopicUsageResponse
-	59, // 77: flotilla.v1.SecurityService.ExportAccess:output_type -> flotilla.v1.ExportAccessResponse
-	61, // 78: flotilla.v1.SecurityService.ImportAccess:output_type -> flotilla.v1.ImportAccessResponse
-	57, // [57:79] is the sub-list for method output_type
-	35, // [35:57] is the sub-list for method input_type
-	35, // [35:35] is the sub-list for extension type_name
-	35, // [35:35] is the sub-list for extension extendee
-	0,  // [0:35] is the sub-list for field type_name
+	7,  // 0: flotilla.v1.LoginRequest.provider_grant:type_name -> flotilla.v1.ProviderGrant
+	11, // 1: flotilla.v1.ListSignInProvidersResponse.providers:type_name -> flotilla.v1.SignInProvider
+	14, // 2: flotilla.v1.ExplainTokenResponse.checks:type_name -> flotilla.v1.TokenCheck
+	0,  // 3: flotilla.v1.LoginScramRequest.mechanism:type_name -> flotilla.v1.ScramMechanism
+	0,  // 4: flotilla.v1.ScramCredential.mechanism:type_name -> flotilla.v1.ScramMechanism
+	1,  // 5: flotilla.v1.GetIdentityResponse.mode:type_name -> flotilla.v1.AuthMode
+	47, // 6: flotilla.v1.GetIdentityResponse.grants:type_name -> flotilla.v1.Grant
+	1,  // 7: flotilla.v1.AuthSettings.mode:type_name -> flotilla.v1.AuthMode
+	22, // 8: flotilla.v1.GetAuthResponse.settings:type_name -> flotilla.v1.AuthSettings
+	25, // 9: flotilla.v1.GetAuthResponse.providers:type_name -> flotilla.v1.IdentityProvider
+	26, // 10: flotilla.v1.IdentityProvider.role_rules:type_name -> flotilla.v1.RoleRule
+	2,  // 11: flotilla.v1.IdentityProvider.key_source:type_name -> flotilla.v1.KeySource
+	25, // 12: flotilla.v1.SetProviderRequest.provider:type_name -> flotilla.v1.IdentityProvider
+	22, // 13: flotilla.v1.UpdateAuthRequest.settings:type_name -> flotilla.v1.AuthSettings
+	34, // 14: flotilla.v1.User.keys:type_name -> flotilla.v1.ApiKey
+	18, // 15: flotilla.v1.User.scram_credentials:type_name -> flotilla.v1.ScramCredential
+	18, // 16: flotilla.v1.CreateUserRequest.scram_credentials:type_name -> flotilla.v1.ScramCredential
+	18, // 17: flotilla.v1.UpdateUserRequest.scram_credentials:type_name -> flotilla.v1.ScramCredential
+	33, // 18: flotilla.v1.ListUsersResponse.users:type_name -> flotilla.v1.User
+	3,  // 19: flotilla.v1.Grant.action:type_name -> flotilla.v1.Action
+	4,  // 20: flotilla.v1.Grant.kind:type_name -> flotilla.v1.ResourceKind
+	47, // 21: flotilla.v1.AddGrantsRequest.grants:type_name -> flotilla.v1.Grant
+	47, // 22: flotilla.v1.RemoveGrantsRequest.grants:type_name -> flotilla.v1.Grant
+	47, // 23: flotilla.v1.SubjectGrants.grants:type_name -> flotilla.v1.Grant
+	47, // 24: flotilla.v1.SubjectGrants.dangling_grants:type_name -> flotilla.v1.Grant
+	53, // 25: flotilla.v1.ListGrantsResponse.subjects:type_name -> flotilla.v1.SubjectGrants
+	47, // 26: flotilla.v1.CheckAccessRequest.wanted:type_name -> flotilla.v1.Grant
+	47, // 27: flotilla.v1.CheckAccessRequest.batch:type_name -> flotilla.v1.Grant
+	57, // 28: flotilla.v1.SetQuotaRequest.quota:type_name -> flotilla.v1.Quota
+	57, // 29: flotilla.v1.UserQuota.quota:type_name -> flotilla.v1.Quota
+	61, // 30: flotilla.v1.ListQuotasResponse.quotas:type_name -> flotilla.v1.UserQuota
+	5,  // 31: flotilla.v1.AuditEvent.kind:type_name -> flotilla.v1.AuditKind
+	63, // 32: flotilla.v1.ListAuditEventsResponse.events:type_name -> flotilla.v1.AuditEvent
+	76, // 33: flotilla.v1.GetTopicUsageRequest.topic:type_name -> flotilla.v1.TopicRef
+	67, // 34: flotilla.v1.GetTopicUsageResponse.usages:type_name -> flotilla.v1.TopicUsage
+	47, // 35: flotilla.v1.ExportedSubject.grants:type_name -> flotilla.v1.Grant
+	70, // 36: flotilla.v1.ExportedSubject.password:type_name -> flotilla.v1.ExportedPassword
+	70, // 37: flotilla.v1.ExportedSubject.password_sha512:type_name -> flotilla.v1.ExportedPassword
+	71, // 38: flotilla.v1.ExportedSubject.keys:type_name -> flotilla.v1.ExportedApiKey
+	57, // 39: flotilla.v1.ExportedSubject.quota:type_name -> flotilla.v1.Quota
+	69, // 40: flotilla.v1.ExportAccessResponse.subjects:type_name -> flotilla.v1.ExportedSubject
+	69, // 41: flotilla.v1.ImportAccessRequest.subjects:type_name -> flotilla.v1.ExportedSubject
+	6,  // 42: flotilla.v1.LoginService.Login:input_type -> flotilla.v1.LoginRequest
+	15, // 43: flotilla.v1.LoginService.Authenticate:input_type -> flotilla.v1.AuthenticateRequest
+	17, // 44: flotilla.v1.LoginService.LoginScram:input_type -> flotilla.v1.LoginScramRequest
+	9,  // 45: flotilla.v1.LoginService.ListSignInProviders:input_type -> flotilla.v1.ListSignInProvidersRequest
+	12, // 46: flotilla.v1.LoginService.ExplainToken:input_type -> flotilla.v1.ExplainTokenRequest
+	20, // 47: flotilla.v1.LoginService.GetIdentity:input_type -> flotilla.v1.GetIdentityRequest
+	23, // 48: flotilla.v1.SecurityService.GetAuth:input_type -> flotilla.v1.GetAuthRequest
+	31, // 49: flotilla.v1.SecurityService.UpdateAuth:input_type -> flotilla.v1.UpdateAuthRequest
+	27, // 50: flotilla.v1.SecurityService.SetProvider:input_type -> flotilla.v1.SetProviderRequest
+	29, // 51: flotilla.v1.SecurityService.DeleteProvider:input_type -> flotilla.v1.DeleteProviderRequest
+	35, // 52: flotilla.v1.SecurityService.CreateUser:input_type -> flotilla.v1.CreateUserRequest
+	37, // 53: flotilla.v1.SecurityService.UpdateUser:input_type -> flotilla.v1.UpdateUserRequest
+	39, // 54: flotilla.v1.SecurityService.DeleteUser:input_type -> flotilla.v1.DeleteUserRequest
+	41, // 55: flotilla.v1.SecurityService.ListUsers:input_type -> flotilla.v1.ListUsersRequest
+	43, // 56: flotilla.v1.SecurityService.CreateApiKey:input_type -> flotilla.v1.CreateApiKeyRequest
+	45, // 57: flotilla.v1.SecurityService.DeleteApiKey:input_type -> flotilla.v1.DeleteApiKeyRequest
+	48, // 58: flotilla.v1.SecurityService.AddGrants:input_type -> flotilla.v1.AddGrantsRequest
+	50, // 59: flotilla.v1.SecurityService.RemoveGrants:input_type -> flotilla.v1.RemoveGrantsRequest
+	52, // 60: flotilla.v1.SecurityService.ListGrants:input_type -> flotilla.v1.ListGrantsRequest
+	55, // 61: flotilla.v1.SecurityService.CheckAccess:input_type -> flotilla.v1.CheckAccessRequest
+	58, // 62: flotilla.v1.SecurityService.SetQuota:input_type -> flotilla.v1.SetQuotaRequest
+	60, // 63: flotilla.v1.SecurityService.ListQuotas:input_type -> flotilla.v1.ListQuotasRequest
+	64, // 64: flotilla.v1.SecurityService.ListAuditEvents:input_type -> flotilla.v1.ListAuditEventsRequest
+	66, // 65: flotilla.v1.SecurityService.GetTopicUsage:input_type -> flotilla.v1.GetTopicUsageRequest
+	72, // 66: flotilla.v1.SecurityService.ExportAccess:input_type -> flotilla.v1.ExportAccessRequest
+	74, // 67: flotilla.v1.SecurityService.ImportAccess:input_type -> flotilla.v1.ImportAccessRequest
+	8,  // 68: flotilla.v1.LoginService.Login:output_type -> flotilla.v1.LoginResponse
+	16, // 69: flotilla.v1.LoginService.Authenticate:output_type -> flotilla.v1.AuthenticateResponse
+	19, // 70: flotilla.v1.LoginService.LoginScram:output_type -> flotilla.v1.LoginScramResponse
+	10, // 71: flotilla.v1.LoginService.ListSignInProviders:output_type -> flotilla.v1.ListSignInProvidersResponse
+	13, // 72: flotilla.v1.LoginService.ExplainToken:output_type -> flotilla.v1.ExplainTokenResponse
+	21, // 73: flotilla.v1.LoginService.GetIdentity:output_type -> flotilla.v1.GetIdentityResponse
+	24, // 74: flotilla.v1.SecurityService.GetAuth:output_type -> flotilla.v1.GetAuthResponse
+	32, // 75: flotilla.v1.SecurityService.UpdateAuth:output_type -> flotilla.v1.UpdateAuthResponse
+	28, // 76: flotilla.v1.SecurityService.SetProvider:output_type -> flotilla.v1.SetProviderResponse
+	30, // 77: flotilla.v1.SecurityService.DeleteProvider:output_type -> flotilla.v1.DeleteProviderResponse
+	36, // 78: flotilla.v1.SecurityService.CreateUser:output_type -> flotilla.v1.CreateUserResponse
+	38, // 79: flotilla.v1.SecurityService.UpdateUser:output_type -> flotilla.v1.UpdateUserResponse
+	40, // 80: flotilla.v1.SecurityService.DeleteUser:output_type -> flotilla.v1.DeleteUserResponse
+	42, // 81: flotilla.v1.SecurityService.ListUsers:output_type -> flotilla.v1.ListUsersResponse
+	44, // 82: flotilla.v1.SecurityService.CreateApiKey:output_type -> flotilla.v1.CreateApiKeyResponse
+	46, // 83: flotilla.v1.SecurityService.DeleteApiKey:output_type -> flotilla.v1.DeleteApiKeyResponse
+	49, // 84: flotilla.v1.SecurityService.AddGrants:output_type -> flotilla.v1.AddGrantsResponse
+	51, // 85: flotilla.v1.SecurityService.RemoveGrants:output_type -> flotilla.v1.RemoveGrantsResponse
+	54, // 86: flotilla.v1.SecurityService.ListGrants:output_type -> flotilla.v1.ListGrantsResponse
+	56, // 87: flotilla.v1.SecurityService.CheckAccess:output_type -> flotilla.v1.CheckAccessResponse
+	59, // 88: flotilla.v1.SecurityService.SetQuota:output_type -> flotilla.v1.SetQuotaResponse
+	62, // 89: flotilla.v1.SecurityService.ListQuotas:output_type -> flotilla.v1.ListQuotasResponse
+	65, // 90: flotilla.v1.SecurityService.ListAuditEvents:output_type -> flotilla.v1.ListAuditEventsResponse
+	68, // 91: flotilla.v1.SecurityService.GetTopicUsage:output_type -> flotilla.v1.GetTopicUsageResponse
+	73, // 92: flotilla.v1.SecurityService.ExportAccess:output_type -> flotilla.v1.ExportAccessResponse
+	75, // 93: flotilla.v1.SecurityService.ImportAccess:output_type -> flotilla.v1.ImportAccessResponse
+	68, // [68:94] is the sub-list for method output_type
+	42, // [42:68] is the sub-list for method input_type
+	42, // [42:42] is the sub-list for extension type_name
+	42, // [42:42] is the sub-list for extension extendee
+	0,  // [0:42] is the sub-list for field type_name
 }
 
 func init() { file_flotilla_v1_security_proto_init() }
@@ -4452,15 +5491,15 @@ func file_flotilla_v1_security_proto_init() {
 	}
 	file_flotilla_v1_common_proto_init()
 	file_flotilla_v1_errors_proto_init()
-	file_flotilla_v1_security_proto_msgTypes[18].OneofWrappers = []any{}
-	file_flotilla_v1_security_proto_msgTypes[38].OneofWrappers = []any{}
+	file_flotilla_v1_security_proto_msgTypes[31].OneofWrappers = []any{}
+	file_flotilla_v1_security_proto_msgTypes[51].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_flotilla_v1_security_proto_rawDesc), len(file_flotilla_v1_security_proto_rawDesc)),
-			NumEnums:      5,
-			NumMessages:   57,
+			NumEnums:      6,
+			NumMessages:   70,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -20,21 +20,24 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	LoginService_Login_FullMethodName        = "/flotilla.v1.LoginService/Login"
-	LoginService_Authenticate_FullMethodName = "/flotilla.v1.LoginService/Authenticate"
-	LoginService_LoginScram_FullMethodName   = "/flotilla.v1.LoginService/LoginScram"
-	LoginService_GetIdentity_FullMethodName  = "/flotilla.v1.LoginService/GetIdentity"
+	LoginService_Login_FullMethodName               = "/flotilla.v1.LoginService/Login"
+	LoginService_Authenticate_FullMethodName        = "/flotilla.v1.LoginService/Authenticate"
+	LoginService_LoginScram_FullMethodName          = "/flotilla.v1.LoginService/LoginScram"
+	LoginService_ListSignInProviders_FullMethodName = "/flotilla.v1.LoginService/ListSignInProviders"
+	LoginService_ExplainToken_FullMethodName        = "/flotilla.v1.LoginService/ExplainToken"
+	LoginService_GetIdentity_FullMethodName         = "/flotilla.v1.LoginService/GetIdentity"
 )
 
 // LoginServiceClient is the client API for LoginService service.
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Authentication. A caller authenticates as a user of the cluster in one of three ways, all over TLS only:
+// Authentication. A caller authenticates as a user of the cluster in one of four ways, all over TLS only:
 //
-//	an API key       metadata "authorization: Bearer KEY" with every call
-//	a password       Login gives a token, which is sent in the same way
-//	a certificate    AuthSettings.certificate_rules find the user's name in it
+//	an API key          metadata "authorization: Bearer KEY" with every call
+//	a password          Login gives a token, which is sent in the same way
+//	a provider's token  Login exchanges the JWT of an IdentityProvider for such a token
+//	a certificate       AuthSettings.certificate_rules find the user's name in it
 //
 // A key or token takes precedence over a certificate. With AUTH_MODE_ON every other call fails with UNAUTHENTICATED for
 // an anonymous caller, and with PERMISSION_DENIED for one that lacks a grant. Streams fail the same way within 5
@@ -56,9 +59,10 @@ const (
 //	within 5 seconds. Malformed metadata gives INVALID_ARGUMENT. Below feature level 6 the metadata gives UNSUPPORTED.
 //	Older brokers ignore it and would apply the gateway's grants, so a gateway checks GetServerInfo first.
 type LoginServiceClient interface {
-	// Gives a token for a password. The token is good at every node until its lifetime is over, the password is changed, or the user is
-	// deleted. A wrong password is answered after a second.
-	// Errors: UNAUTHENTICATED; OVERLOADED (too many logins wait, or too many of this user or from this address failed).
+	// Gives a token for a password or a provider's token. The token is good at every node until its lifetime is over, the password is
+	// changed, or the user is deleted. A wrong password is answered after a second. A provider's token is refused at once, with the cause.
+	// Errors: UNAUTHENTICATED; OVERLOADED (too many logins wait, or too many of this user or from this address failed); NO_LEADER (a
+	// provider's user is new or has new roles, and the controller cannot be reached).
 	// Retry: safe.
 	Login(ctx context.Context, in *LoginRequest, opts ...grpc.CallOption) (*LoginResponse, error)
 	// Verifies the password, API key or certificate of a gateway's client. Send flotilla-for-address: the delay and the limits
@@ -72,6 +76,14 @@ type LoginServiceClient interface {
 	// Errors: as Authenticate; INVALID_ARGUMENT for a malformed message.
 	// Retry: safe.
 	LoginScram(ctx context.Context, in *LoginScramRequest, opts ...grpc.CallOption) (*LoginScramResponse, error)
+	// The identity providers at which people can sign in. Needs TLS, and no credentials.
+	// Errors: UNAUTHENTICATED (without TLS).
+	// Retry: safe.
+	ListSignInProviders(ctx context.Context, in *ListSignInProvidersRequest, opts ...grpc.CallOption) (*ListSignInProvidersResponse, error)
+	// Checks a provider's token as Login does, and stores no user. Needs TLS, and no credentials.
+	// Errors: UNAUTHENTICATED (without TLS); OVERLOADED, as Login.
+	// Retry: safe.
+	ExplainToken(ctx context.Context, in *ExplainTokenRequest, opts ...grpc.CallOption) (*ExplainTokenResponse, error)
 	// Returns the caller's identity, in every mode. Use it to test a key before it is required.
 	// Errors: UNAUTHENTICATED.
 	// Retry: safe.
@@ -116,6 +128,26 @@ func (c *loginServiceClient) LoginScram(ctx context.Context, in *LoginScramReque
 	return out, nil
 }
 
+func (c *loginServiceClient) ListSignInProviders(ctx context.Context, in *ListSignInProvidersRequest, opts ...grpc.CallOption) (*ListSignInProvidersResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListSignInProvidersResponse)
+	err := c.cc.Invoke(ctx, LoginService_ListSignInProviders_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *loginServiceClient) ExplainToken(ctx context.Context, in *ExplainTokenRequest, opts ...grpc.CallOption) (*ExplainTokenResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ExplainTokenResponse)
+	err := c.cc.Invoke(ctx, LoginService_ExplainToken_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *loginServiceClient) GetIdentity(ctx context.Context, in *GetIdentityRequest, opts ...grpc.CallOption) (*GetIdentityResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(GetIdentityResponse)
@@ -130,11 +162,12 @@ func (c *loginServiceClient) GetIdentity(ctx context.Context, in *GetIdentityReq
 // All implementations must embed UnimplementedLoginServiceServer
 // for forward compatibility.
 //
-// Authentication. A caller authenticates as a user of the cluster in one of three ways, all over TLS only:
+// Authentication. A caller authenticates as a user of the cluster in one of four ways, all over TLS only:
 //
-//	an API key       metadata "authorization: Bearer KEY" with every call
-//	a password       Login gives a token, which is sent in the same way
-//	a certificate    AuthSettings.certificate_rules find the user's name in it
+//	an API key          metadata "authorization: Bearer KEY" with every call
+//	a password          Login gives a token, which is sent in the same way
+//	a provider's token  Login exchanges the JWT of an IdentityProvider for such a token
+//	a certificate       AuthSettings.certificate_rules find the user's name in it
 //
 // A key or token takes precedence over a certificate. With AUTH_MODE_ON every other call fails with UNAUTHENTICATED for
 // an anonymous caller, and with PERMISSION_DENIED for one that lacks a grant. Streams fail the same way within 5
@@ -156,9 +189,10 @@ func (c *loginServiceClient) GetIdentity(ctx context.Context, in *GetIdentityReq
 //	within 5 seconds. Malformed metadata gives INVALID_ARGUMENT. Below feature level 6 the metadata gives UNSUPPORTED.
 //	Older brokers ignore it and would apply the gateway's grants, so a gateway checks GetServerInfo first.
 type LoginServiceServer interface {
-	// Gives a token for a password. The token is good at every node until its lifetime is over, the password is changed, or the user is
-	// deleted. A wrong password is answered after a second.
-	// Errors: UNAUTHENTICATED; OVERLOADED (too many logins wait, or too many of this user or from this address failed).
+	// Gives a token for a password or a provider's token. The token is good at every node until its lifetime is over, the password is
+	// changed, or the user is deleted. A wrong password is answered after a second. A provider's token is refused at once, with the cause.
+	// Errors: UNAUTHENTICATED; OVERLOADED (too many logins wait, or too many of this user or from this address failed); NO_LEADER (a
+	// provider's user is new or has new roles, and the controller cannot be reached).
 	// Retry: safe.
 	Login(context.Context, *LoginRequest) (*LoginResponse, error)
 	// Verifies the password, API key or certificate of a gateway's client. Send flotilla-for-address: the delay and the limits
@@ -172,6 +206,14 @@ type LoginServiceServer interface {
 	// Errors: as Authenticate; INVALID_ARGUMENT for a malformed message.
 	// Retry: safe.
 	LoginScram(context.Context, *LoginScramRequest) (*LoginScramResponse, error)
+	// The identity providers at which people can sign in. Needs TLS, and no credentials.
+	// Errors: UNAUTHENTICATED (without TLS).
+	// Retry: safe.
+	ListSignInProviders(context.Context, *ListSignInProvidersRequest) (*ListSignInProvidersResponse, error)
+	// Checks a provider's token as Login does, and stores no user. Needs TLS, and no credentials.
+	// Errors: UNAUTHENTICATED (without TLS); OVERLOADED, as Login.
+	// Retry: safe.
+	ExplainToken(context.Context, *ExplainTokenRequest) (*ExplainTokenResponse, error)
 	// Returns the caller's identity, in every mode. Use it to test a key before it is required.
 	// Errors: UNAUTHENTICATED.
 	// Retry: safe.
@@ -194,6 +236,12 @@ func (UnimplementedLoginServiceServer) Authenticate(context.Context, *Authentica
 }
 func (UnimplementedLoginServiceServer) LoginScram(context.Context, *LoginScramRequest) (*LoginScramResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method LoginScram not implemented")
+}
+func (UnimplementedLoginServiceServer) ListSignInProviders(context.Context, *ListSignInProvidersRequest) (*ListSignInProvidersResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListSignInProviders not implemented")
+}
+func (UnimplementedLoginServiceServer) ExplainToken(context.Context, *ExplainTokenRequest) (*ExplainTokenResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ExplainToken not implemented")
 }
 func (UnimplementedLoginServiceServer) GetIdentity(context.Context, *GetIdentityRequest) (*GetIdentityResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetIdentity not implemented")
@@ -273,6 +321,42 @@ func _LoginService_LoginScram_Handler(srv interface{}, ctx context.Context, dec 
 	return interceptor(ctx, in, info, handler)
 }
 
+func _LoginService_ListSignInProviders_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListSignInProvidersRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(LoginServiceServer).ListSignInProviders(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: LoginService_ListSignInProviders_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(LoginServiceServer).ListSignInProviders(ctx, req.(*ListSignInProvidersRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _LoginService_ExplainToken_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ExplainTokenRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(LoginServiceServer).ExplainToken(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: LoginService_ExplainToken_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(LoginServiceServer).ExplainToken(ctx, req.(*ExplainTokenRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _LoginService_GetIdentity_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(GetIdentityRequest)
 	if err := dec(in); err != nil {
@@ -311,6 +395,14 @@ var LoginService_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _LoginService_LoginScram_Handler,
 		},
 		{
+			MethodName: "ListSignInProviders",
+			Handler:    _LoginService_ListSignInProviders_Handler,
+		},
+		{
+			MethodName: "ExplainToken",
+			Handler:    _LoginService_ExplainToken_Handler,
+		},
+		{
 			MethodName: "GetIdentity",
 			Handler:    _LoginService_GetIdentity_Handler,
 		},
@@ -322,6 +414,8 @@ var LoginService_ServiceDesc = grpc.ServiceDesc{
 const (
 	SecurityService_GetAuth_FullMethodName         = "/flotilla.v1.SecurityService/GetAuth"
 	SecurityService_UpdateAuth_FullMethodName      = "/flotilla.v1.SecurityService/UpdateAuth"
+	SecurityService_SetProvider_FullMethodName     = "/flotilla.v1.SecurityService/SetProvider"
+	SecurityService_DeleteProvider_FullMethodName  = "/flotilla.v1.SecurityService/DeleteProvider"
 	SecurityService_CreateUser_FullMethodName      = "/flotilla.v1.SecurityService/CreateUser"
 	SecurityService_UpdateUser_FullMethodName      = "/flotilla.v1.SecurityService/UpdateUser"
 	SecurityService_DeleteUser_FullMethodName      = "/flotilla.v1.SecurityService/DeleteUser"
@@ -348,7 +442,7 @@ const (
 //
 // A *subject* has grants: a user ("alice"), a role ("role:readers"), or every user ("*"). A user may do what a grant of one of its
 // subjects allows and none denies. A role exists as long as it has grants. Names of users and roles have 1 to 128 of
-// A-Z a-z 0-9 . _ - @.
+// A-Z a-z 0-9 . _ - @. The user of an IdentityProvider is "PROVIDER/NAME".
 //
 // A change returns when all nodes reachable within a second have applied it. Every change may fail with UNSUPPORTED
 // (the cluster is below feature level 4), INVALID_ARGUMENT, LIMIT_EXCEEDED, and NO_ADMINISTRATOR (it would lock out the
@@ -363,6 +457,14 @@ type SecurityServiceClient interface {
 	// Errors: NO_ADMINISTRATOR.
 	// Retry: with a request_id.
 	UpdateAuth(ctx context.Context, in *UpdateAuthRequest, opts ...grpc.CallOption) (*UpdateAuthResponse, error)
+	// Adds or replaces an identity provider; there are at most 8. The controller first fetches its keys. Needs TLS and feature level 9.
+	// Errors: INVALID_ARGUMENT, also if the keys cannot be fetched, or the provider exists with other settings.
+	// Retry: safe, idempotent.
+	SetProvider(ctx context.Context, in *SetProviderRequest, opts ...grpc.CallOption) (*SetProviderResponse, error)
+	// Deletes an identity provider, and its users with their grants.
+	// Errors: INVALID_ARGUMENT (there is no such provider).
+	// Retry: with a request_id.
+	DeleteProvider(ctx context.Context, in *DeleteProviderRequest, opts ...grpc.CallOption) (*DeleteProviderResponse, error)
 	// Makes a user; there are at most 10,000 subjects. Without roles, ACTION_CREATE on the user is enough, also with a password.
 	// Errors: USER_EXISTS, GRANT_NOT_FOUND (no such role); UNAUTHENTICATED (a password without TLS).
 	// Retry: with a request_id.
@@ -455,6 +557,26 @@ func (c *securityServiceClient) UpdateAuth(ctx context.Context, in *UpdateAuthRe
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(UpdateAuthResponse)
 	err := c.cc.Invoke(ctx, SecurityService_UpdateAuth_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *securityServiceClient) SetProvider(ctx context.Context, in *SetProviderRequest, opts ...grpc.CallOption) (*SetProviderResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SetProviderResponse)
+	err := c.cc.Invoke(ctx, SecurityService_SetProvider_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *securityServiceClient) DeleteProvider(ctx context.Context, in *DeleteProviderRequest, opts ...grpc.CallOption) (*DeleteProviderResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DeleteProviderResponse)
+	err := c.cc.Invoke(ctx, SecurityService_DeleteProvider_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -629,7 +751,7 @@ func (c *securityServiceClient) ImportAccess(ctx context.Context, in *ImportAcce
 //
 // A *subject* has grants: a user ("alice"), a role ("role:readers"), or every user ("*"). A user may do what a grant of one of its
 // subjects allows and none denies. A role exists as long as it has grants. Names of users and roles have 1 to 128 of
-// A-Z a-z 0-9 . _ - @.
+// A-Z a-z 0-9 . _ - @. The user of an IdentityProvider is "PROVIDER/NAME".
 //
 // A change returns when all nodes reachable within a second have applied it. Every change may fail with UNSUPPORTED
 // (the cluster is below feature level 4), INVALID_ARGUMENT, LIMIT_EXCEEDED, and NO_ADMINISTRATOR (it would lock out the
@@ -644,6 +766,14 @@ type SecurityServiceServer interface {
 	// Errors: NO_ADMINISTRATOR.
 	// Retry: with a request_id.
 	UpdateAuth(context.Context, *UpdateAuthRequest) (*UpdateAuthResponse, error)
+	// Adds or replaces an identity provider; there are at most 8. The controller first fetches its keys. Needs TLS and feature level 9.
+	// Errors: INVALID_ARGUMENT, also if the keys cannot be fetched, or the provider exists with other settings.
+	// Retry: safe, idempotent.
+	SetProvider(context.Context, *SetProviderRequest) (*SetProviderResponse, error)
+	// Deletes an identity provider, and its users with their grants.
+	// Errors: INVALID_ARGUMENT (there is no such provider).
+	// Retry: with a request_id.
+	DeleteProvider(context.Context, *DeleteProviderRequest) (*DeleteProviderResponse, error)
 	// Makes a user; there are at most 10,000 subjects. Without roles, ACTION_CREATE on the user is enough, also with a password.
 	// Errors: USER_EXISTS, GRANT_NOT_FOUND (no such role); UNAUTHENTICATED (a password without TLS).
 	// Retry: with a request_id.
@@ -727,6 +857,12 @@ func (UnimplementedSecurityServiceServer) GetAuth(context.Context, *GetAuthReque
 }
 func (UnimplementedSecurityServiceServer) UpdateAuth(context.Context, *UpdateAuthRequest) (*UpdateAuthResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method UpdateAuth not implemented")
+}
+func (UnimplementedSecurityServiceServer) SetProvider(context.Context, *SetProviderRequest) (*SetProviderResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SetProvider not implemented")
+}
+func (UnimplementedSecurityServiceServer) DeleteProvider(context.Context, *DeleteProviderRequest) (*DeleteProviderResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method DeleteProvider not implemented")
 }
 func (UnimplementedSecurityServiceServer) CreateUser(context.Context, *CreateUserRequest) (*CreateUserResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CreateUser not implemented")
@@ -829,6 +965,42 @@ func _SecurityService_UpdateAuth_Handler(srv interface{}, ctx context.Context, d
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(SecurityServiceServer).UpdateAuth(ctx, req.(*UpdateAuthRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _SecurityService_SetProvider_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SetProviderRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SecurityServiceServer).SetProvider(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SecurityService_SetProvider_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SecurityServiceServer).SetProvider(ctx, req.(*SetProviderRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _SecurityService_DeleteProvider_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DeleteProviderRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SecurityServiceServer).DeleteProvider(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SecurityService_DeleteProvider_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SecurityServiceServer).DeleteProvider(ctx, req.(*DeleteProviderRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -1135,6 +1307,14 @@ var SecurityService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "UpdateAuth",
 			Handler:    _SecurityService_UpdateAuth_Handler,
+		},
+		{
+			MethodName: "SetProvider",
+			Handler:    _SecurityService_SetProvider_Handler,
+		},
+		{
+			MethodName: "DeleteProvider",
+			Handler:    _SecurityService_DeleteProvider_Handler,
 		},
 		{
 			MethodName: "CreateUser",

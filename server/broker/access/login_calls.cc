@@ -1,6 +1,9 @@
 // Passwords are verified one at a time, off the executor. The response to a wrong one is delayed, and pending failures are limited per
 // address and user. So guessing is slow for the caller and cheap for the node. SCRAM proofs count against the same limits.
+// So do providers' tokens, but their refusal is not delayed.
+#include <algorithm>
 #include <deque>
+#include <functional>
 #include <map>
 #include <set>
 #include <utility>
@@ -9,6 +12,7 @@
 #include "flotilla/internal/v1/access.pb.h"
 #include "flotilla/v1/security.pb.h"
 #include "server/broker/access/other_nodes.h"
+#include "server/broker/access/provider_logins.h"
 #include "server/broker/access/services.h"
 #include "server/errors/refusal.h"
 #include "server/security/changes.h"
@@ -18,7 +22,9 @@
 #include "server/security/impersonation.h"
 #include "server/security/limits.h"
 #include "server/security/permission.h"
+#include "server/security/providers.h"
 #include "server/security/scram.h"
+#include "storage/oidc/jwt.h"
 #include "storage/tls/digests.h"
 
 namespace flotilla::broker {
@@ -28,20 +34,15 @@ constexpr std::string_view kRenewSession = "/flotilla.internal.v1.AccessService/
 // As the audit log names them.
 constexpr std::string_view kLoginCall = "LoginService/Login";
 constexpr std::string_view kAuthenticateCall = "LoginService/Authenticate";
+constexpr std::string_view kExplainCall = "LoginService/ExplainToken";
 constexpr std::string_view kScramCall = "LoginService/LoginScram";
 // The maximum size of a LoginRequest: a name, a password and a token.
 constexpr size_t kLoginBytesMax = 2 * security::limits::kPasswordBytesMax;
 
-Status TooManyLogins(const std::string& what, size_t limit) {
-  return Status(Reason::kOverloaded, std::to_string(limit) + " logins " + what + ", which is the limit; try again in a second")
-      .With("limit", limit)
-      .With("retry_after_ms", 1000);
-}
-
 Status WrongPassword() { return Refuse(Refusal::kUnauthenticated, "no user has this name and this password"); }
 
 Status CheckAuthenticateRequest(const v1::AuthenticateRequest& request) {
-  if (request.ByteSizeLong() > security::limits::kAuthenticateBytesMax) {
+  if (request.bearer_token().empty() && request.ByteSizeLong() > security::limits::kAuthenticateBytesMax) {
     return WrongField("secret", "credentials have at most " + std::to_string(security::limits::kAuthenticateBytesMax) + " bytes");
   }
   const bool by_secret = !request.user().empty() && request.certificate_names().empty();
@@ -53,10 +54,12 @@ Status CheckAuthenticateRequest(const v1::AuthenticateRequest& request) {
 
 class LoginCalls final : public CallService {
  public:
-  explicit LoginCalls(const AccessContext& context) : context_(context), member_(context.member) {
+  explicit LoginCalls(const AccessContext& context) : context_(context), member_(context.member), providers_(context) {
     member_.board.Register(this, &LoginCalls::Login);
     member_.board.Register(this, &LoginCalls::Authenticate);
     member_.board.Register(this, &LoginCalls::LoginScram);
+    member_.board.Register(this, &LoginCalls::ListSignInProviders);
+    member_.board.Register(this, &LoginCalls::ExplainToken);
     member_.board.Register(this, &LoginCalls::GetIdentity);
     member_.board.Register(this, &LoginCalls::HearRenewal, {.name = kRenewSession});
   }
@@ -82,6 +85,7 @@ class LoginCalls final : public CallService {
     std::string user;  // as given
     std::string password = {};
     std::string renew = {};
+    std::string refresh_token = {};  // for the response
   };
   struct Failure {
     PendingCall call;
@@ -96,11 +100,12 @@ class LoginCalls final : public CallService {
     return {.call = call,
             .method = method,
             .host = std::string(security::HostOf(caller.address)),
-            .gateway = method == kLoginCall ? "" : caller.principal,
+            .gateway = method == kLoginCall || method == kExplainCall ? "" : caller.principal,
             .user = user};
   }
 
   void Login(PendingCall call, const v1::LoginRequest& request) {
+    if (!request.provider_token().empty() || request.has_provider_grant()) return LoginAtProvider(call, request);
     if (request.ByteSizeLong() > kLoginBytesMax) {
       return call.Fail(
           Status(Reason::kLimitExceeded, "a login has at most " + std::to_string(kLoginBytesMax) + " bytes").With("limit", kLoginBytesMax));
@@ -123,7 +128,12 @@ class LoginCalls final : public CallService {
   void Authenticate(PendingCall call, const v1::AuthenticateRequest& request) {
     if (const Status supported = CheckRelayingSupported(); !supported.ok()) return call.Fail(supported);
     if (const Status valid = CheckAuthenticateRequest(request); !valid.ok()) return call.Fail(valid);
-    if (!request.bearer_token().empty()) return AuthenticateBearer(call, request.bearer_token());
+    if (const std::string& bearer = request.bearer_token(); !bearer.empty()) {
+      const bool of_provider = bearer.size() > oidc::kJwtBytesMax ||
+                               (security::UserIn(bearer).empty() && !security::SettingsOf(member_.image()).providers().empty());
+      return of_provider ? CheckToken(NewAttempt(call, kAuthenticateCall, tls::Sha256(bearer)), {.jwt = bearer})
+                         : AuthenticateBearer(call, bearer);
+    }
     if (request.user().empty())
       return AuthenticateCertificate(call, {request.certificate_names().begin(), request.certificate_names().end()});
     Attempt login = NewAttempt(call, kAuthenticateCall, request.user());
@@ -165,8 +175,8 @@ class LoginCalls final : public CallService {
     if (lifetime_ms <= 0) {
       return RefuseNow(login, Refuse(Refusal::kUnauthenticated, "the token has expired; log in again"), "an expired token" + for_user);
     }
-    // A token is revoked with the password that it was issued for.
-    Authenticated(login, security::PasswordCredentialId(*user), lifetime_ms);
+    // A token is revoked with the password or login that it was issued for.
+    Authenticated(login, security::TokenCredentialId(*user), lifetime_ms);
   }
 
   void Authenticated(const Attempt& login, const std::string& credential_id, int64_t lifetime_ms = 0) {
@@ -206,7 +216,7 @@ class LoginCalls final : public CallService {
     response.set_server_message(*server_final);
     response.set_user(login.user);
     // Decoy keys match no proof, so the user exists.
-    response.set_credential_id(security::PasswordCredentialId(*security::FindUser(member_.image(), login.user)));
+    response.set_credential_id(security::TokenCredentialId(*security::FindUser(member_.image(), login.user)));
     login.call.RespondWith(response);
   }
 
@@ -215,6 +225,82 @@ class LoginCalls final : public CallService {
     const metadata::Image& image = member_.image();
     if (std::exchange(decoy_secret_as_of_, image.version) != image.version) decoy_secret_ = security::DecoySecret(image);
     return decoy_secret_;
+  }
+
+  // --- Identity providers. Until a token is verified, the digest of the credential stands for its user in the limits.
+
+  void LoginAtProvider(PendingCall call, const v1::LoginRequest& request) {
+    const bool by_grant = request.has_provider_grant();
+    if (!request.user().empty() || !request.password().empty() || (by_grant && !request.provider_token().empty())) {
+      return call.Fail(WrongField("provider_token", "set either user with password, or provider_token, or provider_grant"));
+    }
+    const Status size =
+        security::CheckCount(request.provider_grant().ByteSizeLong() + request.renew().size(), oidc::kJwtBytesMax, "bytes in a grant");
+    if (!size.ok()) return call.Fail(size);
+    Attempt login =
+        NewAttempt(call, kLoginCall, tls::Sha256(by_grant ? request.provider_grant().SerializeAsString() : request.provider_token()));
+    login.renew = request.renew();
+    if (!by_grant) return CheckToken(login, {.jwt = request.provider_token()});
+    if (const Status limited = CheckFailures(login); !limited.ok()) return call.Fail(limited);
+    providers_.Redeem(request.provider_grant(), std::bind_front(&LoginCalls::OnRedeemed, this, login));
+  }
+
+  void OnRedeemed(Attempt login, const Result<ProviderLogins::Redeemed>& redeemed) {
+    if (!redeemed.ok()) return RefuseToken(login, redeemed.status());
+    login.refresh_token = redeemed->refresh_token;
+    CheckToken(login, redeemed->token);
+  }
+
+  void ExplainToken(PendingCall call, const v1::ExplainTokenRequest& request) {
+    CheckToken(NewAttempt(call, kExplainCall, tls::Sha256(request.provider_token())), {.jwt = request.provider_token()});
+  }
+
+  void CheckToken(const Attempt& login, const security::ProviderToken& token) {
+    if (const Status limited = CheckFailures(login); !limited.ok()) return login.call.Fail(limited);
+    // An oversized token fails its first check, and must not wait in a queue.
+    if (token.jwt.size() > oidc::kJwtBytesMax) return OnChecked(login, security::CheckProviderToken(member_.image(), token, 0));
+    providers_.Check(token, std::bind_front(&LoginCalls::OnChecked, this, login));
+  }
+
+  void OnChecked(Attempt login, const Result<security::TokenVerdict>& verdict) {
+    if (!verdict.ok()) return login.call.Fail(verdict.status());
+    if (login.method == kExplainCall) return Explained(login, *verdict);
+    if (!verdict->status.ok()) return RefuseToken(login, verdict->status);
+    login.user = verdict->login.user();
+    if (const Status allowed = CheckGateway(login); !allowed.ok()) {
+      return RefuseNow(login, allowed, DenialDetail(login) + " for " + Quoted(login.user));
+    }
+    providers_.Enroll(verdict->login, std::bind_front(&LoginCalls::OnEnrolled, this, login, verdict->expires_at_ms));
+  }
+
+  void Explained(const Attempt& login, const security::TokenVerdict& verdict) {
+    if (!verdict.status.ok()) CountFailure(login, PendingCall(), verdict.status);
+    v1::ExplainTokenResponse response;
+    response.set_accepted(verdict.status.ok());
+    for (const v1::TokenCheck& check : verdict.checks) *response.add_checks() = check;
+    login.call.RespondWith(response);
+  }
+
+  void OnEnrolled(const Attempt& login, int64_t expires_at_ms, const Result<const security::Subject*>& user) {
+    if (!user.ok()) return RefuseToken(login, user.status());
+    const int64_t lifetime_ms = std::min(expires_at_ms - member_.time.clock().WallMillis(), TokenLifetimeMs());
+    if (lifetime_ms <= 0) return login.call.Fail(Status(Reason::kOverloaded, "the token has expired during the login; try a new one"));
+    if (login.method == kLoginCall) return GiveToken(login, **user, lifetime_ms);
+    Authenticated(login, security::TokenCredentialId(**user), lifetime_ms);
+  }
+
+  void RefuseToken(const Attempt& login, const Status& status) {
+    if (RefusalOf(status) != Refusal::kUnauthenticated) return login.call.Fail(status);
+    CountFailure(login, PendingCall(), status);
+    RefuseNow(login, status, std::string(status.message()));
+  }
+
+  void ListSignInProviders(PendingCall call, const v1::ListSignInProvidersRequest& /*request*/) {
+    v1::ListSignInProvidersResponse response;
+    for (const security::Provider& provider : security::SettingsOf(member_.image()).providers()) {
+      if (!provider.client_id().empty()) *response.add_providers() = security::DescribeSignIn(provider);
+    }
+    call.RespondWith(response);
   }
 
   // --- Passwords
@@ -269,14 +355,17 @@ class LoginCalls final : public CallService {
     if (user == nullptr || !security::HasStoredKey(user->password(), stored_key)) {
       return RefuseLater(login, WrongPassword(), "a wrong password");
     }
-    if (login.method == kLoginCall) return GiveToken(login, *user);
-    Authenticated(login, security::PasswordCredentialId(*user));
+    if (login.method == kLoginCall) return GiveToken(login, *user, TokenLifetimeMs());
+    Authenticated(login, security::TokenCredentialId(*user));
   }
 
-  void GiveToken(const Attempt& login, const security::Subject& user) {
+  int64_t TokenLifetimeMs() const { return security::SettingsOf(member_.image()).token_lifetime_ms(); }
+
+  void GiveToken(const Attempt& login, const security::Subject& user, int64_t lifetime_ms) {
     const std::optional<security::Token> renewed = security::TokenOf(login.renew, user);
     v1::LoginResponse response;
-    response.set_lifetime_ms(security::SettingsOf(member_.image()).token_lifetime_ms());
+    response.set_lifetime_ms(lifetime_ms);
+    response.set_refresh_token(login.refresh_token);
     const security::Token token{.session = renewed ? renewed->session : security::NewSession(context_.options.secrets),
                                 .until_ms = member_.time.clock().WallMillis() + response.lifetime_ms()};
     response.set_token(security::SignToken(token, user));
@@ -293,14 +382,19 @@ class LoginCalls final : public CallService {
 
   static std::string DenialDetail(const Attempt& login) { return "the gateway's user " + Quoted(login.gateway) + " may not act"; }
 
-  // `cause` is for the audit log.
-  void RefuseLater(const Attempt& login, const Status& status, const std::string& cause) {
+  // Counts against the limits for a second. Then `delayed` fails.
+  void CountFailure(const Attempt& login, PendingCall delayed, const Status& status) {
     failed_users_[login.host].insert(login.user);
-    failures_.push_back({.call = login.call,
+    failures_.push_back({.call = delayed,
                          .host = login.host,
                          .user = login.user,
                          .status = context_.gate.Final(status),
                          .answer_at = member_.time.In(security::limits::kFailedLoginPause) + 1});
+  }
+
+  // `cause` is for the audit log.
+  void RefuseLater(const Attempt& login, const Status& status, const std::string& cause) {
+    CountFailure(login, login.call, status);
     // An unknown user name may be a password typed into the wrong field.
     const bool exists = security::FindUser(member_.image(), login.user) != nullptr;
     Audit(login, status, exists ? cause + " for " + Quoted(login.user) : "no such user");
@@ -340,6 +434,7 @@ class LoginCalls final : public CallService {
 
   const AccessContext context_;
   const MemberContext member_;
+  ProviderLogins providers_;
   std::deque<Attempt> waiting_;
   std::optional<Attempt> trying_;
   std::deque<Failure> failures_;                                    // failed logins whose response is still delayed

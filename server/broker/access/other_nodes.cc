@@ -4,6 +4,8 @@
 #include <memory>
 #include <utility>
 
+#include "flotilla/v1/cluster.pb.h"
+
 namespace flotilla::broker {
 namespace {
 
@@ -35,6 +37,14 @@ void CallOtherNodes(const MemberContext& member, std::string_view method, const 
     member.board.CallNode(*node, call, [round](const NodeResponse& response) { round->Add(response); });
   }
   round->Close();
+}
+
+void RespondWhenSpread(const MemberContext& member, PendingCall call, LogIndex version, const std::string& response) {
+  v1::GetMetadataRequest has_it;
+  has_it.set_nodes_only(true);
+  has_it.set_min_version(static_cast<int64_t>(version.value()));
+  CallOtherNodes(member, "/flotilla.v1.ClusterService/GetMetadata", has_it,
+                 [call, version, response](const auto&) { call.RespondBytes(response, version); });
 }
 
 }  // namespace flotilla::broker

@@ -14,4 +14,7 @@ namespace flotilla::broker {
 void CallOtherNodes(const MemberContext& member, std::string_view method, const google::protobuf::MessageLite& request,
                     std::function<void(const std::vector<std::string>&)> then);
 
+// Responds once the other nodes have `version` of the metadata. A node that does not confirm within a second is not waited for.
+void RespondWhenSpread(const MemberContext& member, PendingCall call, LogIndex version, const std::string& response);
+
 }  // namespace flotilla::broker

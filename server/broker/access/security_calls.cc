@@ -20,6 +20,7 @@
 #include "server/security/hashed_passwords.h"
 #include "server/security/identity.h"
 #include "server/security/limits.h"
+#include "server/security/providers.h"
 #include "server/security/warnings.h"
 
 namespace flotilla::broker {
@@ -41,6 +42,7 @@ class SecurityCalls final : public CallService {
     AtLeader(&SecurityCalls::ChangeWithPassword<v1::CreateUserRequest, v1::CreateUserResponse>);
     AtLeader(&SecurityCalls::ChangeWithPassword<v1::UpdateUserRequest, v1::UpdateUserResponse>);
     AtLeader(&SecurityCalls::ChangeWithWarnings<v1::DeleteUserRequest, v1::DeleteUserResponse>);
+    AtLeader(&SecurityCalls::Change<v1::DeleteProviderRequest>);
     AtLeader(&SecurityCalls::CreateApiKey);
     AtLeader(&SecurityCalls::Change<v1::DeleteApiKeyRequest>);
     AtLeader(&SecurityCalls::ChangeWithWarnings<v1::AddGrantsRequest, v1::AddGrantsResponse>);
@@ -74,7 +76,7 @@ class SecurityCalls final : public CallService {
   void Submit(PendingCall call, const metadata::ChangeAccess& change, const Respond& respond = nullptr) {
     context_.decisions.Submit(change, [this, call, respond](const metadata::Answer& answer) {
       if (!answer.status.ok()) return call.Fail(answer.status);
-      Spread(call, answer, respond ? respond(member_.image()) : std::string());
+      RespondWhenSpread(member_, call, answer.version, respond ? respond(member_.image()) : std::string());
     });
   }
 
@@ -85,15 +87,6 @@ class SecurityCalls final : public CallService {
       for (const std::string& warning : security::WarningsOf(image, request, caller)) response.add_warnings(warning);
       return response.SerializeAsString();
     };
-  }
-
-  // Responds once the other nodes have applied the change. A node that does not confirm within a second is not waited for.
-  void Spread(PendingCall call, const metadata::Answer& answer, const std::string& response) {
-    v1::GetMetadataRequest has_it;
-    has_it.set_nodes_only(true);
-    has_it.set_min_version(static_cast<int64_t>(answer.version.value()));
-    CallOtherNodes(member_, "/flotilla.v1.ClusterService/GetMetadata", has_it,
-                   [call, response](const auto&) { call.RespondBytes(response); });
   }
 
   template <typename Request>
@@ -190,6 +183,7 @@ class SecurityCalls final : public CallService {
     settings.set_audit_retention_ms(kept.audit_retention_ms());
     *settings.mutable_certificate_rules() = kept.certificate_rules();
     for (const std::string& name : security::Administrators(member_.image())) response.add_administrators(name);
+    for (const security::Provider& provider : kept.providers()) *response.add_providers() = security::DescribeProvider(provider);
     call.RespondWith(response);
   }
 
@@ -310,6 +304,7 @@ class SecurityCalls final : public CallService {
 
   static bool AddRow(PendingCall /*call*/, const v1::ExportAccessRequest& /*request*/, const Subject& subject,
                      v1::ExportAccessResponse* response) {
+    if (!security::IsConfigured(subject)) return false;
     *response->add_subjects() = security::ExportSubject(subject);
     return true;
   }

@@ -4,6 +4,8 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
+#include <vector>
 
 #include "server/broker/access/access_options.h"
 #include "server/broker/routing/authorizer.h"
@@ -18,14 +20,26 @@ struct AccessContext {
   Decisions& decisions;
   security::Gate& gate;
   const AccessOptions& options;
-  // Derives keys from passwords, which takes milliseconds.
+  // Derives keys from passwords, which takes milliseconds, and verifies signatures.
   raft::Executor& passwords;
+  // Blocks on requests to identity providers.
+  raft::Executor& providers;
 };
 
 // LoginService.
 std::unique_ptr<CallService> MakeLoginCalls(const AccessContext& context);
-// SecurityService, except its audit calls. Also submits the key of `flotillad reset-admin`.
+// SecurityService, except its audit calls and SetProvider. Also submits the key of `flotillad reset-admin`.
 std::unique_ptr<CallService> MakeSecurityCalls(const AccessContext& context);
+// The controller's part of identity providers: their settings, their keys, and storing their users.
+class ProviderCalls : public CallService {
+ public:
+  static constexpr std::string_view kRefreshKeys = "/flotilla.internal.v1.AccessService/RefreshKeys";
+  static constexpr std::string_view kEnrollUser = "/flotilla.internal.v1.AccessService/EnrollUser";
+
+  // "PROVIDER_UNREACHABLE: ...", for each provider whose last fetch has failed.
+  virtual std::vector<std::string> Warnings() const = 0;
+};
+std::unique_ptr<ProviderCalls> MakeProviderCalls(const AccessContext& context);
 // Exchanges the usage of users with quotas with the other nodes.
 std::unique_ptr<CallService> MakeQuotaReports(const AccessContext& context);
 

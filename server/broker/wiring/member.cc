@@ -192,6 +192,7 @@ Member::Member(const BrokerOptions& options, const BrokerSurroundings& around, s
                 &key_calls_,   &producer_calls_,   &group_calls_,     &lock_calls_,    &transaction_calls_,
                 &queue_calls_, &membership_calls_, &disk_space_gate_, &log_watch_,     &tier_},
       audit_writer_(MakeAuditWriter(ContextOfAccess())),
+      provider_calls_(MakeProviderCalls(ContextOfAccess())),
       access_services_{MakeLoginCalls(ContextOfAccess()), MakeSecurityCalls(ContextOfAccess()), MakeQuotaReports(ContextOfAccess()),
                        MakeAuditCalls(ContextOfAccess())},
       disk_(options.disk, around.store, around.clock, options.disk_space),
@@ -234,7 +235,8 @@ AccessContext Member::ContextOfAccess() {
           .decisions = decisions_,
           .gate = gate_,
           .options = options_.access,
-          .passwords = around_.passwords != nullptr ? *around_.passwords : around_.readers};
+          .passwords = around_.passwords != nullptr ? *around_.passwords : around_.readers,
+          .providers = around_.providers != nullptr ? *around_.providers : around_.readers};
 }
 
 Status Member::Open(bool campaign) {
@@ -506,6 +508,7 @@ void Member::Tick() {
   for (CallService* service : services_) service->Tick();
   for (const auto& service : access_services_) service->Tick();
   audit_writer_->Tick();
+  provider_calls_->Tick();
   if (host_.now() % kStreamTicks == 0) {
     for (const auto& [id, subscription] : subscriptions_) subscription->Tick();
     for (const auto& [number, stream] : group_streams_) stream->Tick();
@@ -525,6 +528,7 @@ std::vector<std::string> Member::Warnings() const {
     std::erase_if(warnings, [](const std::string& warning) { return warning.starts_with("INSECURE: it demands no certificate"); });
   }
   if (std::optional<std::string> warning = audit_writer_->Warning()) warnings.push_back(*std::move(warning));
+  for (std::string& warning : provider_calls_->Warnings()) warnings.push_back(std::move(warning));
   for (std::string& warning : disk_.Warnings()) warnings.push_back(std::move(warning));
   if (std::optional<std::string> stalled = log_watch_.Warning()) warnings.push_back(*std::move(stalled));
   if (std::optional<std::string> failing = tier_.Warning()) warnings.push_back(*std::move(failing));

@@ -234,6 +234,7 @@ class Member final : private metadata::MetadataListener, private LeaderListener,
   LogWatch log_watch_;
   const std::vector<CallService*> services_;
   const std::unique_ptr<AuditWriter> audit_writer_;
+  const std::unique_ptr<ProviderCalls> provider_calls_;
   const std::array<std::unique_ptr<CallService>, 4> access_services_;
   DiskWatch disk_;
   LeadershipTransfers transfers_;

@@ -62,8 +62,10 @@ struct BrokerSurroundings {
   NodeFile& file;
   PeerNetwork& network;
   const Clock& clock;
-  // Derives keys from passwords. Null: `readers` does.
+  // Derives keys from passwords, and verifies providers' tokens. Null: `readers` does.
   raft::Executor* passwords = nullptr;
+  // Waits for identity providers. Null: `readers` does.
+  raft::Executor* providers = nullptr;
   // Null: this node has no object store. Its threads stop before the executor.
   const tier::Surroundings* tier = nullptr;
 };

@@ -178,7 +178,7 @@ TEST_F(ImpersonationTest, RevokingTheKeyEndsAStreamInEveryMode) {
 
 TEST_F(ImpersonationTest, ChangingThePasswordEndsAStream) {
   TokenUntil(0);
-  ASSERT_EQ(Subscribe(For("ann", PasswordCredentialId(ann()))), "OK");
+  ASSERT_EQ(Subscribe(For("ann", TokenCredentialId(ann()))), "OK");
   TokenUntil(0);
   EXPECT_EQ(Recheck(), "UNAUTHENTICATED");
 }

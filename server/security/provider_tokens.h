@@ -1,0 +1,34 @@
+// Decides whether a provider's token is accepted, and as which user. Pure, and as slow as one signature.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "flotilla/v1/security.pb.h"
+#include "server/security/provider_users.h"
+
+namespace flotilla::security {
+
+struct ProviderToken {
+  std::string jwt;
+  // Of an authorization code: the token must have this nonce.
+  std::string nonce = {};
+  // Of a grant: the token must be from this provider.
+  std::string provider = {};
+};
+
+struct TokenVerdict {
+  // UNAUTHENTICATED, with the cause. Until the signature is verified it reveals nothing of the provider's settings but its name.
+  Status status;
+  std::vector<v1::TokenCheck> checks = {};
+  // Not empty: the token may pass once this provider's keys are fetched again.
+  std::string stale_provider = {};
+  UserEnrollment login = {};
+  int64_t expires_at_ms = 0;
+};
+
+TokenVerdict CheckProviderToken(const metadata::Image& image, const ProviderToken& token, int64_t now_ms);
+
+}  // namespace flotilla::security

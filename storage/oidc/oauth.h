@@ -1,0 +1,48 @@
+// The requests to an OpenID provider. They block. Errors are INVALID_ARGUMENT, and name the URL and the cause.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <string>
+#include <string_view>
+
+#include "storage/base/status.h"
+#include "storage/oidc/json.h"
+
+namespace flotilla::oidc {
+
+struct HttpRequest {
+  std::string url;
+  std::string ca_certificates = {};  // PEM; empty: the system's
+  std::string form = {};             // not empty: a POST
+  // `url` is a path on the Kubernetes API server of this pod, whose service account makes the request.
+  bool to_kubernetes = false;
+};
+struct HttpResponse {
+  int status = 0;
+  std::string body;
+};
+// Follows no redirect. Any thread.
+using Http = std::function<Result<HttpResponse>(const HttpRequest&)>;
+
+// An HTTPS URL, or one with HTTP to loopback.
+bool IsSecureUrl(std::string_view url);
+
+// What a provider says about itself. An endpoint that it lacks is empty.
+struct Discovery {
+  std::string issuer;
+  std::string keys;  // as UsableKeys returns them
+  std::string authorization_endpoint = {};
+  std::string device_authorization_endpoint = {};
+  std::string token_endpoint = {};
+};
+Result<Discovery> Discover(const Http& http, const std::string& issuer, const std::string& ca_certificates);
+// For service account tokens.
+Result<Discovery> DiscoverKubernetes(const Http& http);
+
+// Posts a form to an OAuth endpoint, without its empty fields. If the provider refuses, the error has its code as the detail "error".
+Result<Json> PostForm(const Http& http, HttpRequest request, const std::map<std::string, std::string>& form);
+// The ID token of a token response, or its access token if it has none.
+std::string JwtIn(const Json& response);
+
+}  // namespace flotilla::oidc
