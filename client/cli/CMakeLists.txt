@@ -35,6 +35,7 @@ flotilla_library(
           key_commands.cc
           kv_commands.cc
           lock_commands.cc
+          login_commands.cc
           mirror_commands.cc
           mirror_host.cc
           mirror_metrics.cc
@@ -53,6 +54,7 @@ flotilla_library(
           profile_commands.cc
           profiles.cc
           program.cc
+          provider_commands.cc
           queue_commands.cc
           queue_job_commands.cc
           queue_options.cc
@@ -66,6 +68,7 @@ flotilla_library(
           secrets.cc
           session.cc
           signals.cc
+          stored_login.cc
           table.cc
           tier_commands.cc
           tier_place.cc
@@ -83,8 +86,8 @@ flotilla_library(
           watch.cc
   HEADERS light
   PUBLIC flotilla_text flotilla_client flotilla_messages
-  PRIVATE flotilla_config_syntax flotilla_copy flotilla_http flotilla_local_console flotilla_metrics flotilla_tls
-          CLI11::CLI11 nlohmann_json::nlohmann_json)
+  PRIVATE flotilla_config_syntax flotilla_copy flotilla_http flotilla_local_console flotilla_metrics flotilla_oidc_curl
+          flotilla_tls CLI11::CLI11 nlohmann_json::nlohmann_json)
 # CLI11's header takes 9 s to compile, for each source that includes it.
 if(NOT FLOTILLA_UNITY)
   flotilla_unite(flotilla_cli_program)

@@ -33,6 +33,7 @@ int ShowAuth(Session& session) {
   table.Add({"token-lifetime", SpanText(settings.token_lifetime_ms())});
   table.Add({"audit-retention", SpanText(settings.audit_retention_ms())});
   for (const std::string& rule : settings.certificate_rules()) table.Add({"certificate-rule", Excerpt(rule, rule.size())});
+  for (const v1::IdentityProvider& provider : auth.providers()) table.Add({"provider", provider.name()});
   table.Print(session.out());
   return kExitOk;
 }
@@ -169,6 +170,7 @@ void AddAuthCommands(Command app, Session& session) {
       .ValueName("RULE")
       .RepeatableWithOneArgument();
   set.AddFlag("--force", options->force, "Apply the rules even if they no longer map your own certificate to your user");
+  AddProviderCommands(auth, session);
 
   const Command audit = AddVerb(app, "audit", "Show the audit log: changes and denied requests", session,
                                 [&session, options] { return ShowAudit(session, options->since); });

@@ -21,7 +21,7 @@ inline EnvironmentChanges ProfileEnvironment(const Session& session) {
   environment["FLOTILLA_PROFILE"] = session.options.profile;
   // --profile turns these variables off, and FLOTILLA_PROFILE does not.
   if (!session.ignores_environment) return environment;
-  for (const char* name : {"BROKERS", "CA", "CERT", "KEY", "TLS_NAME", "API_KEY", "USER", "PASSWORD"}) {
+  for (const char* name : {"BROKERS", "CA", "CERT", "KEY", "TLS_NAME", "API_KEY", "USER", "PASSWORD", "TOKEN_FILE"}) {
     environment[std::string("FLOTILLA_") + name] = std::nullopt;
   }
   return environment;

@@ -5,6 +5,7 @@
 
 #include "client/cli/exit_codes.h"
 #include "client/cli/profiles.h"
+#include "client/cli/stored_login.h"
 #include "client/text/text.h"
 #include "flotilla/v1/security.pb.h"
 
@@ -17,12 +18,15 @@ constexpr Duration kCopyProgressInterval = std::chrono::milliseconds(200);
 constexpr Duration kCopyLogInterval = std::chrono::seconds(5);
 
 client::Result<client::ClientOptions> ProfileClusterOptions(Session& session, const std::string& name, const Profile& profile) {
-  client::ClientOptions options{.brokers = profile.brokers,
-                                .call_timeout = session.timeout(),
-                                .tls = profile.tls,
-                                .api_key = profile.api_key,
-                                .user = profile.user,
-                                .password = profile.password};
+  client::ClientOptions options{.brokers = profile.brokers, .call_timeout = session.timeout(), .tls = profile.tls};
+  if (!profile.login.token.empty()) {
+    options.token_callback = std::bind_front(CurrentLoginToken, session.config_directory(), name);
+    return options;
+  }
+  options.api_key = profile.api_key;
+  options.user = profile.user;
+  options.password = profile.password;
+  options.token_file = profile.token_file;
   if (options.user.empty() || !options.password.empty() || !options.api_key.empty()) return options;
   options.password = session.AskSecret("password of " + options.user + " in the profile " + name + ": ");
   if (!options.password.empty()) return options;

@@ -1,11 +1,9 @@
 // `profile`: manages connection profiles. Contacts no broker.
-#include <filesystem>
 #include <memory>
 #include <nlohmann/json.hpp>
 
 #include "client/cli/commands.h"
 #include "client/cli/exit_codes.h"
-#include "client/cli/files.h"
 #include "client/cli/profiles.h"
 #include "client/cli/table.h"
 #include "client/text/text.h"
@@ -21,21 +19,10 @@ struct ProfileOptions {
 
 using ProfileChange = client::Error (*)(Session&, const ProfileOptions&, Profiles&);
 
-client::Error ProfileUsageError(const std::string& text) {
-  return client::Error(client::ErrorCode::kInvalidArgument, "USAGE", client::Retry::kNever, text);
-}
-
 client::Result<Profile> ProfileOfOptions(Session& session) {
   if (client::Error error = ReadSecrets(session); !error.ok()) return error;
-  const GlobalOptions& given = session.options;
-  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto brokers, client::ParseBrokers(given.brokers));
-  if (brokers.empty()) return ProfileUsageError("a profile needs brokers; add -b HOST[:PORT],...");
-  if (const auto keys = client::ReadTlsKeys(given.tls); !keys.ok()) return keys.error();
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(Profile profile, ProfileOf(session.options));
   if (client::Error error = client::CheckIdentity(session.client_options()); !error.ok()) return error;
-  Profile profile{.brokers = brokers, .tls = given.tls, .api_key = given.api_key, .user = given.user, .password = given.password};
-  for (std::string* path : {&profile.tls.ca_file, &profile.tls.cert_file, &profile.tls.key_file}) {
-    if (!path->empty()) *path = std::filesystem::absolute(*path).string();
-  }
   return profile;
 }
 
@@ -67,6 +54,8 @@ client::Error RemoveProfile(Session& /*session*/, const ProfileOptions& options,
 
 // The kind of credential, never the secret itself.
 std::string IdentityOfProfile(const Profile& profile) {
+  if (!profile.login.token.empty()) return "login";
+  if (!profile.token_file.empty()) return "token-file";
   if (!profile.api_key.empty()) return "api-key";
   if (!profile.user.empty()) return "user:" + profile.user;
   return profile.tls.cert_file.empty() ? "" : "certificate";
@@ -108,25 +97,16 @@ int ListProfiles(Session& session) {
   return kExitOk;
 }
 
-int ChangeProfiles(Session& session, const ProfileOptions& options, ProfileChange change) {
-  const std::string& directory = session.config_directory();
-  if (directory.empty()) return session.FailUsage("there is no folder for profiles; set HOME or XDG_CONFIG_HOME");
-  std::error_code reported_on_save;
-  if (std::filesystem::create_directories(directory, reported_on_save)) {
-    std::filesystem::permissions(directory, std::filesystem::perms::owner_all, reported_on_save);
-  }
-  const FolderLock lock(directory);
-  client::Result<Profiles> profiles = LoadProfiles(directory);
-  if (!profiles.ok()) return session.Fail(profiles.error());
-  if (const client::Error error = change(session, options, *profiles); !error.ok()) return session.Fail(error);
-  if (const client::Error error = SaveProfiles(directory, *profiles); !error.ok()) return session.Fail(error);
-  return ListProfiles(session);
+int RunProfileChange(Session& session, const ProfileOptions& options, ProfileChange change) {
+  const client::Error error = ChangeProfiles(session.config_directory(), [&](Profiles& all) { return change(session, options, all); });
+  return error.ok() ? ListProfiles(session) : session.Fail(error);
 }
 
 void AddProfileChange(Command command, Session& session, const std::shared_ptr<ProfileOptions>& options, ProfileChange change) {
   command.AddOption("NAME", options->name, "Profile name").Required();
-  command.OnParsed(
-      [&session, options, change] { session.action = [&session, options, change] { return ChangeProfiles(session, *options, change); }; });
+  command.OnParsed([&session, options, change] {
+    session.action = [&session, options, change] { return RunProfileChange(session, *options, change); };
+  });
 }
 
 }  // namespace

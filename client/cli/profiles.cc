@@ -11,6 +11,7 @@
 
 #include "client/cli/files.h"
 #include "client/cli/secrets.h"
+#include "client/cli/stored_login.h"
 
 namespace flotilla::cli {
 namespace {
@@ -23,9 +24,19 @@ client::Error ProfilesFileError(const std::string& text) {
 
 // The profile's string fields, by their JSON keys.
 std::vector<std::pair<const char*, std::string*>> TextsOfProfile(Profile& profile) {
-  return {{"ca", &profile.tls.ca_file},           {"cert", &profile.tls.cert_file}, {"key", &profile.tls.key_file},
-          {"tls_name", &profile.tls.server_name}, {"api_key", &profile.api_key},    {"user", &profile.user},
-          {"password", &profile.password}};
+  return {{"ca", &profile.tls.ca_file},
+          {"cert", &profile.tls.cert_file},
+          {"key", &profile.tls.key_file},
+          {"tls_name", &profile.tls.server_name},
+          {"api_key", &profile.api_key},
+          {"user", &profile.user},
+          {"password", &profile.password},
+          {"token_file", &profile.token_file},
+          {"login_token", &profile.login.token},
+          {"login_refresh_token", &profile.login.refresh_token},
+          {"login_token_endpoint", &profile.login.token_endpoint},
+          {"login_client_id", &profile.login.client_id},
+          {"login_ca", &profile.login.ca_certificates}};
 }
 
 // Throws what the JSON library throws.
@@ -57,12 +68,17 @@ bool IsProfileFor(const Profile& profile, const std::vector<std::string>& broker
   return given.ok() && known.ok() && std::find_first_of(given->begin(), given->end(), known->begin(), known->end()) != given->end();
 }
 
-void FillFromProfile(const Profile& profile, GlobalOptions& options) {
+void FillFromProfile(const std::string& directory, const std::string& name, const Profile& profile, GlobalOptions& options) {
   // A secret takes precedence over a certificate, so the profile's secret would override a certificate that was given.
   const bool names_a_certificate = !options.tls.cert_file.empty() || !options.tls.key_file.empty();
-  if (!names_a_certificate && options.api_key.empty() && options.user.empty()) {
+  const bool anonymous =
+      !names_a_certificate && options.api_key.empty() && options.user.empty() && options.token_file.empty() && !options.token_callback;
+  if (anonymous && !profile.login.token.empty()) {
+    options.token_callback = std::bind_front(CurrentLoginToken, directory, name);
+  } else if (anonymous) {
     options.api_key = profile.api_key;
     options.user = profile.user;
+    options.token_file = profile.token_file;
   }
   if (options.password.empty() && options.user == profile.user) options.password = profile.password;
   if (!names_a_certificate) {
@@ -74,17 +90,22 @@ void FillFromProfile(const Profile& profile, GlobalOptions& options) {
   if (options.tls.server_name == tls::kNodeName) options.tls.server_name = profile.tls.server_name;
 }
 
-client::Error ApplyProfile(const std::string& directory, GlobalOptions& options) {
-  if (options.profile == kNoProfile) return {};
-  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const Profiles profiles, LoadProfiles(directory));
-  const bool named = !options.profile.empty();
-  if (!named && profiles.current.empty()) return {};
-  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const Profile profile, profiles.Find(named ? options.profile : profiles.current));
-  if (named || IsProfileFor(profile, options.brokers)) FillFromProfile(profile, options);
-  return {};
+client::Error SaveProfiles(const std::string& directory, const Profiles& profiles) {
+  std::string text;
+  try {
+    text = EncodeProfiles(profiles).dump(2) + "\n";
+  } catch (const nlohmann::json::type_error&) {
+    return ProfilesFileError("a path, a name or a secret is not UTF-8, which a profile cannot keep");
+  }
+  const int error = ReplaceFile(ProfilesPath(directory), text, 0600);
+  return error == 0 ? client::Error() : ProfilesFileError(ProfilesPath(directory) + " cannot be written: " + std::strerror(error));
 }
 
 }  // namespace
+
+client::Error ProfileUsageError(const std::string& text) {
+  return client::Error(client::ErrorCode::kInvalidArgument, "USAGE", client::Retry::kNever, text);
+}
 
 client::Result<Profile> Profiles::Find(const std::string& name) const {
   if (const auto found = by_name.find(name); found != by_name.end()) return found->second;
@@ -110,15 +131,45 @@ client::Result<Profiles> LoadProfiles(const std::string& directory) {
   }
 }
 
-client::Error SaveProfiles(const std::string& directory, const Profiles& profiles) {
-  std::string text;
-  try {
-    text = EncodeProfiles(profiles).dump(2) + "\n";
-  } catch (const nlohmann::json::type_error&) {
-    return ProfilesFileError("a path, a name or a secret is not UTF-8, which a profile cannot keep");
+client::Error ChangeProfiles(const std::string& directory, const std::function<client::Error(Profiles&)>& change) {
+  if (directory.empty()) return ProfileUsageError("there is no folder for profiles; set HOME or XDG_CONFIG_HOME");
+  std::error_code reported_on_save;
+  if (std::filesystem::create_directories(directory, reported_on_save)) {
+    std::filesystem::permissions(directory, std::filesystem::perms::owner_all, reported_on_save);
   }
-  const int error = ReplaceFile(ProfilesPath(directory), text, 0600);
-  return error == 0 ? client::Error() : ProfilesFileError(ProfilesPath(directory) + " cannot be written: " + std::strerror(error));
+  const FolderLock lock(directory);
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(Profiles profiles, LoadProfiles(directory));
+  const client::Error error = change(profiles);
+  return error.ok() ? SaveProfiles(directory, profiles) : error;
+}
+
+client::Result<Profile> ProfileOf(const GlobalOptions& options) {
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto brokers, client::ParseBrokers(options.brokers));
+  if (brokers.empty()) return ProfileUsageError("a profile needs brokers; add -b HOST[:PORT],...");
+  if (const auto keys = client::ReadTlsKeys(options.tls); !keys.ok()) return keys.error();
+  if (options.token_callback) return ProfileUsageError("a profile stores the name of a token file, and not its token; give a file");
+  Profile profile{.brokers = brokers,
+                  .tls = options.tls,
+                  .api_key = options.api_key,
+                  .user = options.user,
+                  .password = options.password,
+                  .token_file = options.token_file};
+  for (std::string* path : {&profile.tls.ca_file, &profile.tls.cert_file, &profile.tls.key_file, &profile.token_file}) {
+    if (!path->empty()) *path = std::filesystem::absolute(*path).string();
+  }
+  return profile;
+}
+
+client::Result<std::string> ApplyProfile(const std::string& directory, GlobalOptions& options) {
+  if (options.profile == kNoProfile) return std::string();
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const Profiles profiles, LoadProfiles(directory));
+  const bool named = !options.profile.empty();
+  const std::string name = named ? options.profile : profiles.current;
+  if (name.empty()) return name;
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const Profile profile, profiles.Find(name));
+  if (!named && !IsProfileFor(profile, options.brokers)) return std::string();
+  FillFromProfile(directory, name, profile, options);
+  return name;
 }
 
 ProfileInUse FindProfileInUse(const Profiles& profiles) {
@@ -137,7 +188,7 @@ ProfileInUse FindProfileInUse(const Profiles& profiles) {
     return {.name = "", .overrides = in_use.overrides};
   }
   for (const char* variable : {"FLOTILLA_BROKERS", "FLOTILLA_CA", "FLOTILLA_CERT", "FLOTILLA_KEY", "FLOTILLA_TLS_NAME", "FLOTILLA_API_KEY",
-                               "FLOTILLA_USER", "FLOTILLA_PASSWORD"}) {
+                               "FLOTILLA_USER", "FLOTILLA_PASSWORD", "FLOTILLA_TOKEN_FILE"}) {
     if (!value_of(variable).empty()) in_use.overrides[in_use.name].emplace_back(variable);
   }
   return in_use;
@@ -151,6 +202,10 @@ client::Error ReadSecrets(Session& session) {
     FLOTILLA_ASSIGN_OR_RETURN_ERROR(std::string read, ReadSecretFile(session, *path));
     *secret = std::move(read);
   }
+  if (options.token_file == "-") {
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::string token, ReadSecretFile(session, std::exchange(options.token_file, "")));
+    options.token_callback = [token]() -> std::string { return token; };
+  }
   // A key has no white space, but what was pasted may.
   options.api_key.erase(options.api_key.find_last_not_of(" \t\r\n") + 1);
   options.api_key.erase(0, options.api_key.find_first_not_of(" \t"));
@@ -160,7 +215,7 @@ client::Error ReadSecrets(Session& session) {
 client::Error CompleteOptions(Session& session) {
   GlobalOptions& options = session.options;
   if (client::Error error = ReadSecrets(session); !error.ok()) return error;
-  if (client::Error error = ApplyProfile(session.config_directory(), options); !error.ok()) return error;
+  if (const auto applied = ApplyProfile(session.config_directory(), options); !applied.ok()) return applied.error();
   if (options.brokers.empty()) options.brokers = {"127.0.0.1:9650"};
   // The client reports any other invalid combination on its first call.
   if (options.user.empty() || !options.password.empty() || !options.api_key.empty() || options.tls.ca_file.empty()) return {};

@@ -1,6 +1,7 @@
 // A profile is a named set of brokers, TLS files and credentials. All are stored in profiles.json, which only its owner can read.
 #pragma once
 
+#include <functional>
 #include <map>
 #include <string>
 #include <vector>
@@ -12,12 +13,24 @@ namespace flotilla::cli {
 // The name that selects no profile.
 inline constexpr char kNoProfile[] = "none";
 
+// What `flotilla login` got from an identity provider, and what a refresh needs.
+struct StoredLogin {
+  std::string token;  // empty: there is no login
+  std::string refresh_token;
+  std::string token_endpoint;
+  std::string client_id;
+  std::string ca_certificates;
+};
+
 struct Profile {
   std::vector<std::string> brokers;
   client::TlsOptions tls;
   std::string api_key;
   std::string user;
   std::string password;
+  std::string token_file = {};
+  // Takes precedence over the other credentials.
+  StoredLogin login = {};
 };
 
 struct Profiles {
@@ -28,9 +41,15 @@ struct Profiles {
   client::Result<Profile> Find(const std::string& name) const;
 };
 
+client::Error ProfileUsageError(const std::string& text);
 // None if there is no file, or `directory` is "".
 client::Result<Profiles> LoadProfiles(const std::string& directory);
-client::Error SaveProfiles(const std::string& directory, const Profiles& profiles);
+// Loads, changes and saves them, while no other process does.
+client::Error ChangeProfiles(const std::string& directory, const std::function<client::Error(Profiles&)>& change);
+// The brokers and TLS files of the session, with absolute paths, and its credentials.
+client::Result<Profile> ProfileOf(const GlobalOptions& options);
+// Takes from the profile what `options` lack. Returns its name, or "" if none applies.
+client::Result<std::string> ApplyProfile(const std::string& directory, GlobalOptions& options);
 
 // Which profile a command without options uses in this environment.
 struct ProfileInUse {

@@ -21,12 +21,12 @@ namespace {
 
 using AddCommands = void (*)(Command, Session&);
 // In the order in which help shows them.
-constexpr AddCommands kCommands[] = {
-    AddClusterCommands,     AddNodeCommands,      AddTopicCommands,  AddPartitionCommands, AddGroupCommands,   AddQueueCommands,
-    AddTransactionCommands, AddProduceCommand,    AddConsumeCommand, AddKeyCommands,       AddLockCommands,    AddKvCommands,
-    AddPerfCommands,        AddConsoleCommand,    AddCallCommand,    AddCertCommands,      AddProfileCommands, AddUserCommands,
-    AddAclCommands,         AddAuthCommands,      AddQuotaCommands,  AddMirrorCommands,    AddBackupCommands,  AddTierCommands,
-    AddExportCommand,       AddCompletionCommand, AddVersionCommand};
+constexpr AddCommands kCommands[] = {AddClusterCommands, AddNodeCommands,        AddTopicCommands,  AddPartitionCommands, AddGroupCommands,
+                                     AddQueueCommands,   AddTransactionCommands, AddProduceCommand, AddConsumeCommand,    AddKeyCommands,
+                                     AddLockCommands,    AddKvCommands,          AddPerfCommands,   AddConsoleCommand,    AddCallCommand,
+                                     AddCertCommands,    AddProfileCommands,     AddLoginCommands,  AddUserCommands,      AddAclCommands,
+                                     AddAuthCommands,    AddQuotaCommands,       AddMirrorCommands, AddBackupCommands,    AddTierCommands,
+                                     AddExportCommand,   AddCompletionCommand,   AddVersionCommand};
 
 constexpr char kRootFooter[] =
     "The options above apply to every command, and can be given anywhere on the command line.\n"
@@ -71,6 +71,9 @@ void AddGlobalOptions(Command app, GlobalOptions& options) {
   app.AddOption("--password-file", options.password_file,
                 "File with the user's password; default: FLOTILLA_PASSWORD, the profile's, or a prompt")
       .ValueName("FILE");
+  app.AddOption("--token-file", options.token_file,
+                "File with an identity provider's token; default: FLOTILLA_TOKEN_FILE, or the profile's")
+      .ValueName("FILE");
   app.AddOption("--profile", options.profile, "Connection profile for options that are not given, or 'none'; default: the current profile")
       .Environment("FLOTILLA_PROFILE")
       .ValueName("NAME");
@@ -108,7 +111,7 @@ void TakeIdentityFromEnvironment(const CLI::App& app, GlobalOptions& options) {
   const auto take = [](const char* variable, std::string& value) {
     if (const char* found = std::getenv(variable)) value = found;
   };
-  if (!options.api_key_file.empty()) return;
+  if (!options.api_key_file.empty() || !options.token_file.empty()) return;
   if (options.user.empty()) {
     // Brokers prefer a key or token to a certificate, so one from the environment would hide --cert.
     const bool cert_given = std::count(app.parse_order().begin(), app.parse_order().end(), app.get_option("--cert")) != 0;
@@ -117,10 +120,12 @@ void TakeIdentityFromEnvironment(const CLI::App& app, GlobalOptions& options) {
     take("FLOTILLA_USER", options.user);
   }
   if (options.api_key.empty()) take("FLOTILLA_PASSWORD", options.password);
+  if (options.api_key.empty() && options.user.empty()) take("FLOTILLA_TOKEN_FILE", options.token_file);
 }
 
-bool TalksToACluster(const CLI::App& app) {
-  return !app.got_subcommand("cert") && !app.got_subcommand("profile") && !app.got_subcommand("completion");
+bool UsesCredentials(const CLI::App& app) {
+  return std::ranges::none_of(std::array{"cert", "profile", "completion", "login", "logout"},
+                              [&app](const char* command) { return app.got_subcommand(command); });
 }
 
 // What was asked for before the line was found to be wrong decides how that is told.
@@ -163,7 +168,7 @@ int ParseAndRun(const std::vector<std::string>& arguments, const Surroundings& s
     return session.FailUsage(ExplainUsageError(app, arguments, error) + "; see --help");
   }
   if (!session.ignores_environment) TakeIdentityFromEnvironment(app, session.options);
-  if (TalksToACluster(app)) {
+  if (UsesCredentials(app)) {
     if (const client::Error error = CompleteOptions(session); !error.ok()) return session.Fail(error);
   }
   for (const std::string& warning : TimeZoneWarnings(app)) session.Say(warning);

@@ -19,6 +19,8 @@ client::Error SecretFileError(const std::string& name, const std::string& why) {
                        (name.empty() ? "the standard input" : name) + " " + why);
 }
 
+client::Result<std::string> ReadAllText(const TextSource& source) { return TextInput(source, {}).Rest(); }
+
 client::Result<std::string> ReadOnlyLine(const TextSource& source) {
   TextInput input(source, {});
   std::string secret;
@@ -33,15 +35,20 @@ client::Result<std::string> ReadOnlyLine(const TextSource& source) {
   return secret;
 }
 
-}  // namespace
-
-client::Result<std::string> ReadSecretFile(Session& session, const std::string& path) {
-  if (path == "-") return ReadOnlyLine(session.input());
+client::Result<std::string> ReadFileWith(client::Result<std::string> (*read)(const TextSource&), Session& session,
+                                         const std::string& path) {
+  if (path == "-") return read(session.input());
   InputFile file(path, [&session] { return session.interrupted(); });
   if (file.error() != 0) return SecretFileError(path, std::string("cannot be read: ") + std::strerror(file.error()));
   std::istream in(&file);
-  return ReadOnlyLine({.in = in, .name = path, .error = [&file] { return file.error(); }});
+  return read({.in = in, .name = path, .error = [&file] { return file.error(); }});
 }
+
+}  // namespace
+
+client::Result<std::string> ReadSecretFile(Session& session, const std::string& path) { return ReadFileWith(ReadOnlyLine, session, path); }
+
+client::Result<std::string> ReadTextFile(Session& session, const std::string& path) { return ReadFileWith(ReadAllText, session, path); }
 
 std::string AskTerminalForSecret(const std::string& question, const std::function<bool()>& interrupted) {
   const int terminal = ::open("/dev/tty", O_RDWR | O_CLOEXEC | O_NOCTTY);

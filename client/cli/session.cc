@@ -20,6 +20,16 @@ constexpr Duration kDefaultTimeout = std::chrono::seconds(30);
 // Where lines stay, one now and then is enough.
 constexpr Duration kProgressEvery = std::chrono::seconds(5);
 
+// A usage error quotes arguments, and may end up in a log.
+std::string WithoutJwts(std::string text) {
+  constexpr size_t kJwtBytesMin = 40;
+  for (size_t at = text.find("eyJ"); at != std::string::npos; at = text.find("eyJ", at + 1)) {
+    const size_t size = std::min(text.find_first_of(" '\";", at), text.size()) - at;
+    if (size >= kJwtBytesMin) text.replace(at, size, "(a token)");
+  }
+  return text;
+}
+
 }  // namespace
 
 int ExitCodeOf(const client::Error& error) {
@@ -61,6 +71,7 @@ std::string HintFor(const client::Error& error) {
   if (reason == "TOPIC_EXISTS" && !names_command) return "flotilla topic create --if-not-exists succeeds if the topic exists";
   if (reason == client::reasons::kDeadlineExceeded && !names_command) return "increase --timeout";
   if (reason == client::reasons::kNoLeader) return "flotilla partition list --leaderless; flotilla cluster health";
+  if (reason == "UNAUTHENTICATED" && error.message().starts_with("login: ")) return "flotilla auth explain-token; flotilla login";
   if (reason == "TOPIC_IS_COPY")
     return "flotilla mirror status; flotilla mirror promote makes a copy writable; after an interrupted restore, run it again";
   if (reason == "TOPIC_READ_ONLY") return "flotilla topic describe TOPIC; flotilla topic set-mode TOPIC writable";
@@ -115,6 +126,8 @@ void Session::Say(const std::string& text) {
   if (!options.quiet) around_.err << text << std::endl;
 }
 
+void Session::Prompt(const std::string& text) { around_.err << text << std::endl; }
+
 void Session::ShowProgress(const std::string& text) {
   if (options.quiet) return;
   if (around_.err_is_terminal) {
@@ -153,7 +166,7 @@ int Session::Fail(const client::Error& error) {
 }
 
 int Session::FailUsage(const std::string& message) {
-  return Fail(client::Error(client::ErrorCode::kInvalidArgument, "USAGE", client::Retry::kNever, message));
+  return Fail(client::Error(client::ErrorCode::kInvalidArgument, "USAGE", client::Retry::kNever, WithoutJwts(message)));
 }
 
 void Session::PrintJson(const google::protobuf::Message& message) {
@@ -199,7 +212,9 @@ client::ClientOptions Session::client_options() const {
           .tls = options.tls,
           .api_key = options.api_key,
           .user = options.user,
-          .password = options.password};
+          .password = options.password,
+          .token_file = options.token_file,
+          .token_callback = options.token_callback};
 }
 
 client::Client& Session::client() {

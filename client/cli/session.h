@@ -36,6 +36,9 @@ struct GlobalOptions {
   std::string api_key = {};
   std::string user = {};
   std::string password = {};
+  std::string token_file = {};
+  // For `flotilla login`, and a token on the standard input.
+  std::function<client::Result<std::string>()> token_callback = {};
 };
 
 // The world around the program, so that tests have one of their own.
@@ -103,6 +106,8 @@ class Session {
   // --- Talking
   // A line for people, unless --quiet.
   void Say(const std::string& text);
+  // A line that the user has to act on, also with --quiet.
+  void Prompt(const std::string& text);
   // How far something is: on a terminal a line that the next one is written over, else now and then a line.
   void ShowProgress(const std::string& text);
   void EndProgress();
@@ -123,6 +128,8 @@ class Session {
 
   // --- The cluster
   client::ClientOptions client_options() const;
+  // Without credentials, for the calls that precede a login.
+  client::ClientOptions anonymous_options() const { return {.brokers = options.brokers, .call_timeout = timeout(), .tls = options.tls}; }
   client::Client& client();
   Duration timeout() const;
   client::Error Call(const google::protobuf::Message& request, google::protobuf::Message* response,

@@ -4,7 +4,10 @@
 
 #include <algorithm>
 #include <array>
+#include <cerrno>
+#include <cstdio>
 #include <random>
+#include <system_error>
 
 #include "client/cpp/discovery.h"
 #include "client/cpp/identity.h"
@@ -60,6 +63,24 @@ Error WithWhatWasSaid(const Error& cut_off, const Error& said) {
                std::string(cut_off.message()) + "; before, the answer was: " + std::string(said.message()));
 }
 
+bool UsesProvider(const ClientOptions& options) { return !options.token_file.empty() || options.token_callback; }
+
+Error TokenSourceError(const std::string& text) {
+  return Error(ErrorCode::kInvalidArgument, reasons::kInvalidArgument, Retry::kNever, text);
+}
+
+Result<std::string> ReadTokenFile(const std::string& path) {
+  constexpr size_t kFileBytesMax = size_t{64} << 10;  // above the brokers' limit, which they explain
+  const std::unique_ptr<FILE, int (*)(FILE*)> file(std::fopen(path.c_str(), "re"), std::fclose);
+  std::string text(kFileBytesMax + 1, ' ');
+  if (file != nullptr) text.resize(std::fread(text.data(), 1, text.size(), file.get()));
+  if (file == nullptr || std::ferror(file.get()) != 0) {
+    return TokenSourceError("the token file " + path + " cannot be read: " + std::generic_category().message(errno));
+  }
+  if (text.size() > kFileBytesMax) return TokenSourceError("the token file " + path + " is too large; a token has at most 16 KiB");
+  return text;
+}
+
 Result<Identity::Token> LogIn(Client& client, const std::string& renew) {
   constexpr int64_t kLifetimeMsMax = int64_t{365} * 24 * 3600 * 1000;
   const ClientOptions& options = client.options();
@@ -67,9 +88,13 @@ Result<Identity::Token> LogIn(Client& client, const std::string& renew) {
   request.set_user(options.user);
   request.set_password(options.password);
   request.set_renew(renew);
+  if (UsesProvider(options)) {
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(std::string jwt, ReadProviderToken(options));
+    request.set_provider_token(std::move(jwt));
+  }
   v1::LoginResponse response;
   const Error error = client.Call(request, &response, {.timeout = std::min(options.call_timeout, options.attempt_timeout)});
-  if (!error.ok()) return error.Prefixed("login of " + options.user);
+  if (!error.ok()) return error.Prefixed(UsesProvider(options) ? "login" : "login of " + options.user);
   if (!IsSendable(response.token()) || response.lifetime_ms() <= 0) {
     return Error(ErrorCode::kInternal, reasons::kCorruptMessage, Retry::kNever, "the login gave no token; is that a Flotilla broker?");
   }
@@ -78,8 +103,8 @@ Result<Identity::Token> LogIn(Client& client, const std::string& renew) {
 
 std::shared_ptr<Identity> IdentityOf(Client& client) {
   if (!client.options().api_key.empty()) return std::make_shared<Identity>(client.options().api_key);
-  if (client.options().user.empty()) return nullptr;
-  return std::make_shared<Identity>([&client](const std::string& renew) { return LogIn(client, renew); });
+  if (!client.logs_in()) return nullptr;
+  return std::make_shared<Identity>([&client](const std::string& renew) { return LogIn(client, renew); }, UsesProvider(client.options()));
 }
 
 Result<std::vector<std::string>> BrokersOf(const ClientOptions& options, const Error& tls_error) {
@@ -112,11 +137,34 @@ bool WorthAnotherAttempt(const Error& error, bool idempotent) {
   return false;
 }
 
+Result<std::string> ReadProviderToken(const ClientOptions& options) {
+  constexpr std::string_view kByteOrderMark = "\xEF\xBB\xBF";
+  constexpr char kSpace[] = " \t\r\n";
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(std::string text, options.token_callback ? options.token_callback() : ReadTokenFile(options.token_file));
+  if (text.starts_with(kByteOrderMark)) text.erase(0, kByteOrderMark.size());
+  text.erase(text.find_last_not_of(kSpace) + 1);
+  text.erase(0, text.find_first_not_of(kSpace));
+  const std::string source = options.token_callback ? "the token" : "the token file " + options.token_file;
+  if (text.empty()) return TokenSourceError(source + " is empty");
+  if (text.find('\0') != std::string::npos || !IsUtf8(text)) return TokenSourceError(source + " is UTF-16 or binary; save it as UTF-8");
+  return text;
+}
+
 Error CheckIdentity(const ClientOptions& options) {
   const auto refuse = [](const char* text) { return Error(ErrorCode::kInvalidArgument, reasons::kInvalidArgument, Retry::kNever, text); };
   const bool has_key = !options.api_key.empty();
   const bool has_user = !options.user.empty();
   if (has_key && has_user) return refuse("an API key and a user are given; a key names its user, so give one of them");
+  if (UsesProvider(options) && (has_key || has_user || (options.token_callback && !options.token_file.empty()))) {
+    return refuse("a provider's token and other credentials are given; give one of them");
+  }
+  if (options.token_file.find("eyJ") != std::string::npos && options.token_file.find('/') == std::string::npos &&
+      std::ranges::count(options.token_file, '.') == 2) {
+    return refuse("the name of the token file is a JWT; save the token in a file, and give its name");
+  }
+  if (UsesProvider(options) && options.tls.ca_file.empty()) {
+    return refuse("tokens are sent only over TLS; name the certificate of the cluster's authority (--ca)");
+  }
   if (!has_user && !options.password.empty()) return refuse("a password is given, and no user; name the user, too (--user)");
   if ((has_key || has_user) && options.tls.ca_file.empty()) {
     return refuse("API keys and passwords are sent only over TLS; name the certificate of the cluster's authority (--ca)");
@@ -151,6 +199,8 @@ Client::Client(ClientOptions options)
       identity_(brokers_.ok() ? IdentityOf(*this) : nullptr),
       discovery_(std::make_shared<Discovery>(*this)),
       worker_([this] { RunTasks(); }) {}
+
+bool Client::logs_in() const { return !options_.user.empty() || UsesProvider(options_); }
 
 Client::~Client() {
   std::map<std::string, std::shared_ptr<Connection>> connections;

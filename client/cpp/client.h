@@ -53,9 +53,15 @@ struct ClientOptions {
   std::string api_key = {};
   std::string user = {};
   std::string password = {};
+  // Instead of those: the JWT of an identity provider, from a file or a callback. It is read anew for each renewal. The callback runs on a
+  // thread of the client, and must not use the client.
+  std::string token_file = {};
+  std::function<Result<std::string>()> token_callback = {};
 };
 
-// Validates api_key, user and password: INVALID_ARGUMENT. Every call returns the same error.
+// Returns the JWT of token_file or token_callback, without surrounding white space.
+Result<std::string> ReadProviderToken(const ClientOptions& options);
+// Validates the credentials: INVALID_ARGUMENT. Every call returns the same error.
 Error CheckIdentity(const ClientOptions& options);
 
 struct CallOptions {
@@ -99,6 +105,8 @@ class Client {
   Error RefreshTopic(const std::string& topic, std::optional<Duration> timeout = {});
 
   const ClientOptions& options() const { return options_; }
+  // Whether it replaces a token that the brokers reject.
+  bool logs_in() const;
 
   // --- for producers and consumers
   ClusterView& view() { return view_; }

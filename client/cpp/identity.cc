@@ -10,6 +10,7 @@ namespace {
 constexpr Duration kLoginPause = std::chrono::milliseconds(250);
 // A password that was refused stays wrong for a while, and brokers count such attempts against the address.
 constexpr Duration kRefusedPause = std::chrono::seconds(10);
+constexpr Duration kRotatingPause = std::chrono::milliseconds(500);
 // Half of what brokers take as metadata.
 constexpr size_t kSecretBytesMax = 4096;
 
@@ -27,7 +28,7 @@ bool IsSendable(std::string_view secret) {
 
 Identity::Identity(std::string api_key) : secret_(std::move(api_key)) {}
 
-Identity::Identity(Login login) : login_(std::move(login)), thread_([this] { Run(); }) {}
+Identity::Identity(Login login, bool rotates) : login_(std::move(login)), rotates_(rotates), thread_([this] { Run(); }) {}
 
 void Identity::Stop() {
   {
@@ -49,7 +50,8 @@ Result<std::string> Identity::Secret(Duration timeout) {
     if (now >= deadline || stopping_) break;
     changed_.wait_for(lock, deadline - now);
   }
-  const std::string why = failure_.ok() ? "" : "; the last attempt: " + std::string(failure_.message());
+  const std::string waits = rotates_ ? "; it waits for the identity provider or the cluster's controller" : "";
+  const std::string why = failure_.ok() ? waits : "; the last attempt: " + std::string(failure_.message());
   return Error(ErrorCode::kDeadlineExceeded, reasons::kDeadlineExceeded, Retry::kSafe, "the login is not done yet" + why);
 }
 
@@ -94,8 +96,9 @@ void Identity::Take(const Result<Token>& token, MonotonicTime asked_at) {
     return;
   }
   const bool refused = failure_.retry() == Retry::kNever;
-  next_login_ = now + (refused ? kRefusedPause : std::max(kLoginPause, failure_.retry_after()));
-  wanted_ = !refused && now < good_until_;  // else the next call asks
+  const Duration refused_pause = rotates_ ? kRotatingPause : kRefusedPause;
+  next_login_ = now + (refused ? refused_pause : std::max(kLoginPause, failure_.retry_after()));
+  wanted_ = (!refused || rotates_) && now < good_until_;  // else the next call asks
 }
 
 }  // namespace flotilla::client

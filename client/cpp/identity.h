@@ -1,5 +1,5 @@
-// The secret that a client sends with every call: an API key, or a token that it gets for a password and renews at half of its lifetime.
-// Any thread.
+// The secret that a client sends with every call: an API key, or a token that it gets for a password or a provider's token, and renews
+// at half of its lifetime. Any thread.
 #pragma once
 
 #include <condition_variable>
@@ -27,8 +27,9 @@ class Identity {
   using Login = std::function<Result<Token>(const std::string& renew)>;
 
   explicit Identity(std::string api_key);
-  // Logs in on a thread of its own, from when the secret is first asked for.
-  explicit Identity(Login login);
+  // Logs in on a thread of its own, from when the secret is first asked for. `rotates`: the credential changes, so a refused login is
+  // soon tried again.
+  explicit Identity(Login login, bool rotates = false);
   ~Identity() { Stop(); }
 
   // Waits at most `timeout` for a login. Otherwise returns the login error, which is transient unless it is Retry::kNever.
@@ -45,6 +46,7 @@ class Identity {
   void Take(const Result<Token>& token, MonotonicTime asked_at);
 
   const Login login_;  // null: the secret is an API key
+  const bool rotates_ = false;
   const SystemClock clock_;
 
   std::mutex mutex_;  // guards all below

@@ -26,7 +26,11 @@ constexpr Duration kLookWhileWaiting = std::chrono::milliseconds(100);
 
 Error ErrorOf(const v1::Error& error) { return Error::From(error); }
 
-Delivery DeliveryOf(const v1::ProduceStreamResponse& answer) {
+Delivery DeliveryOf(const v1::ProduceStreamResponse& answer, bool logs_in) {
+  // The broker is about to end the stream, and the next one has a new token.
+  if (logs_in && answer.has_error() && ErrorOf(answer.error()).code() == ErrorCode::kUnauthenticated) {
+    return {.error = Error(ErrorCode::kUnavailable, "UNAUTHENTICATED", Retry::kSafe, answer.error().message())};
+  }
   if (answer.has_error()) return {.error = ErrorOf(answer.error())};
   if (answer.response().results_size() != 1) {
     return {.error = Error(ErrorCode::kInternal, reasons::kCorruptMessage, Retry::kIfIdempotent,
@@ -354,7 +358,7 @@ void ProducerCore::TakeAnswer(const std::shared_ptr<NodeStream>& stream, const v
   const Written written = it->second;
   stream->unanswered.erase(it);
   stream->unanswered_bytes -= written.bytes;
-  const Delivery delivery = DeliveryOf(answer);
+  const Delivery delivery = DeliveryOf(answer, client_.logs_in());
   if (delivery.error.reason() == reasons::kFenced) fatal_ = delivery.error;
   LearnPartitionCount(answer.response().partition_count(), delivery.error);
   if (const auto limit = BatchLimitIn(delivery.error, written.sent_bytes)) batch_bytes_ = std::min(batch_bytes_, *limit);

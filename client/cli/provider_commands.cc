@@ -1,0 +1,162 @@
+// `auth provider`: manages identity providers. `auth explain-token`: shows why a provider's token is accepted or refused.
+#include <algorithm>
+#include <memory>
+
+#include "client/cli/commands.h"
+#include "client/cli/secrets.h"
+#include "client/cli/security_calls.h"
+#include "client/cli/table.h"
+#include "client/text/text.h"
+#include "storage/base/utf8.h"
+#include "storage/oidc/json.h"
+
+namespace flotilla::cli {
+namespace {
+
+struct ProviderOptions {
+  v1::SetProviderRequest request;
+  std::vector<std::string> roles;
+  std::string ca_file;
+  std::string keys_file;
+  bool in_cluster = false;
+  bool replace = false;
+  std::string token_file;
+};
+
+int AddProvider(Session& session, ProviderOptions& options) {
+  v1::IdentityProvider& provider = *options.request.mutable_provider();
+  if (provider.issuer().empty() && !options.in_cluster) return session.FailUsage("give --issuer, or --in-cluster for Kubernetes");
+  for (const std::string& rule : options.roles) {
+    const size_t equals = rule.rfind('=');
+    if (equals == std::string::npos) return session.FailUsage("--role '" + Excerpt(rule) + "' is not GROUP=ROLE; the group * is everybody");
+    // A group may be a distinguished name, such as "cn=ops,dc=example".
+    const size_t comma = rule.rfind(',', equals);
+    if (comma != std::string::npos && rule.find('=') < comma && rule.find('=', comma) == equals) {
+      return session.FailUsage("--role '" + Excerpt(rule) + "' has several mappings; repeat --role for each");
+    }
+    v1::RoleRule& added = *provider.add_role_rules();
+    added.set_group(TrimSpace(rule.substr(0, equals)));
+    added.set_role(TrimSpace(rule.substr(equals + 1)));
+  }
+  for (const auto& [path, text] :
+       {std::pair(options.ca_file, provider.mutable_ca_certificates()), std::pair(options.keys_file, provider.mutable_keys())}) {
+    if (path.empty()) continue;
+    const client::Result<std::string> read = ReadTextFile(session, path);
+    if (!read.ok()) return session.Fail(read.error());
+    if (read->empty() || !IsUtf8(*read)) return session.FailUsage(path + " is empty or binary; give certificates as PEM, and keys as JSON");
+    *text = *read;
+  }
+  if (!options.keys_file.empty()) provider.set_key_source(v1::KEY_SOURCE_STATIC);
+  if (options.in_cluster) provider.set_key_source(v1::KEY_SOURCE_KUBERNETES);
+  options.request.set_replace(options.replace);
+  std::vector<std::string> warnings;
+  const client::Error error = ChangeSecurity<v1::SetProviderResponse>(session, options.request, &warnings);
+  return ReportChange(session, error, "the provider " + provider.name() + " is set; its users are " + provider.name() + "/NAME", warnings);
+}
+
+int ListProviders(Session& session) {
+  v1::GetAuthResponse auth;
+  if (const client::Error error = session.Call(v1::GetAuthRequest(), &auth); !error.ok()) return session.Fail(error);
+  auth.clear_settings();
+  if (session.json()) return session.PrintJson(auth), kExitOk;
+  Table table({"NAME", "ISSUER", "AUDIENCE", "CLIENT-ID", "NAME-CLAIM", "GROUPS-CLAIM", "KEYS", "ROLES"});
+  for (const v1::IdentityProvider& provider : auth.providers()) {
+    std::vector<std::string> rules;
+    for (const v1::RoleRule& rule : provider.role_rules()) rules.push_back(Excerpt(rule.group(), rule.group().size()) + "=" + rule.role());
+    table.Add({provider.name(), provider.issuer(), provider.audience(), provider.client_id(), provider.name_claim(),
+               provider.groups_claim(), std::to_string(oidc::Json::ParseObject(provider.keys())["keys"].items().size()), JoinText(rules)});
+  }
+  table.Print(session.out());
+  return kExitOk;
+}
+
+int RemoveProvider(Session& session, const std::string& name) {
+  v1::GetAuthResponse auth;
+  if (const client::Error error = session.Call(v1::GetAuthRequest(), &auth); !error.ok()) return session.Fail(error);
+  if (std::ranges::count(auth.providers(), name, &v1::IdentityProvider::name) == 0) {
+    return session.Fail(client::Error(client::ErrorCode::kNotFound, "PROVIDER_NOT_FOUND", client::Retry::kNever,
+                                      "there is no provider '" + Excerpt(name) + "'; flotilla auth provider list lists them"));
+  }
+  if (!session.Confirm("this deletes the provider's users with their grants, and ends their sessions", name)) return kExitUsage;
+  v1::DeleteProviderRequest request;
+  request.set_name(name);
+  return ReportChange(session, ChangeSecurity<v1::DeleteProviderResponse>(session, request), "removed the provider " + name);
+}
+
+// The file is read as a login reads it.
+client::Result<std::string> TokenToExplain(Session& session, const std::string& path) {
+  const client::ClientOptions own = session.client_options();
+  client::ClientOptions source{.brokers = {}, .tls = own.tls, .token_file = path.empty() ? own.token_file : path};
+  if (source.token_file.empty() || source.token_file == "-") {
+    source.token_file.clear();
+    source.token_callback = [&]() -> client::Result<std::string> {
+      const bool has_own = path.empty() && own.token_callback;
+      client::Result<std::string> piped = has_own && session.in_is_terminal() ? std::string() : ReadTextFile(session, "-");
+      return has_own && piped.ok() && piped->empty() ? own.token_callback() : piped;
+    };
+  }
+  if (client::Error error = client::CheckIdentity(source); !error.ok()) return error;
+  if (path.empty() && !source.token_file.empty()) session.Say("checking the token in " + source.token_file);
+  return client::ReadProviderToken(source);
+}
+
+int ExplainToken(Session& session, const std::string& path) {
+  const client::Result<std::string> token = TokenToExplain(session, path);
+  if (!token.ok()) return session.Fail(token.error());
+  v1::ExplainTokenRequest request;
+  request.set_provider_token(*token);
+  v1::ExplainTokenResponse response;
+  if (const client::Error error = client::Client(session.anonymous_options()).Call(request, &response); !error.ok())
+    return session.Fail(error);
+  Table table({"CHECK", "RESULT", "DETAIL"});
+  for (const v1::TokenCheck& check : response.checks()) table.Add({check.name(), check.passed() ? "ok" : "FAILED", check.detail()});
+  if (session.json()) session.PrintJson(response);
+  else table.Print(session.out());
+  return response.accepted() ? kExitOk : kExitDenied;
+}
+
+void AddProviderSettings(Command add, ProviderOptions& options) {
+  v1::IdentityProvider& provider = *options.request.mutable_provider();
+  add.AddOption("NAME", *provider.mutable_name(), "Provider name, which begins its users' names").Required();
+  add.AddOption("--issuer", *provider.mutable_issuer(), "The claim iss of its tokens; default: with --in-cluster, that of Kubernetes")
+      .ValueName("URL");
+  add.AddOption("--audience", *provider.mutable_audience(), "The audience that its tokens must have").ValueName("NAME").Required();
+  add.AddOption("--name-claim", *provider.mutable_name_claim(), "The claim with the user's name; default: sub").ValueName("CLAIM");
+  add.AddOption("--groups-claim", *provider.mutable_groups_claim(),
+                "The claim with the user's groups; default: groups, and with --in-cluster the namespace")
+      .ValueName("CLAIM");
+  add.AddOption("--role", options.roles, "GROUP=ROLE gives a group's members a role; the group * is everybody; default: none")
+      .ValueName("RULE")
+      .RepeatableWithOneArgument();
+  add.AddOption("--client-id", *provider.mutable_client_id(), "Public client for the console and `flotilla login`; default: none")
+      .ValueName("ID");
+  add.AddOption("--scope", *provider.mutable_scope(), "The scopes that they request; default: openid profile email")
+      .ValueName("TEXT")
+      .Needs("--client-id");
+  add.AddOption("--provider-ca", options.ca_file, "CA certificate of the provider; default: the system's").ValueName("FILE");
+  add.AddOption("--keys-file", options.keys_file, "JSON Web Key Set; default: the keys are fetched from the issuer").ValueName("FILE");
+  add.AddFlag("--in-cluster", options.in_cluster, "Accept the service account tokens of the Kubernetes cluster that the nodes run in")
+      .Excludes("--keys-file");
+  add.AddFlag("--replace", options.replace, "Replace all settings of an existing provider");
+}
+
+}  // namespace
+
+void AddProviderCommands(Command auth, Session& session) {
+  auto options = std::make_shared<ProviderOptions>();
+  const Command provider = auth.AddCommand("provider", "Manage identity providers (OpenID Connect)").RequireSubcommand();
+  AddProviderSettings(AddVerb(provider, "add", "Accept the tokens of an identity provider", session,
+                              [&session, options] { return AddProvider(session, *options); }),
+                      *options);
+  AddVerb(provider, "list", "List the identity providers", session, [&session] { return ListProviders(session); });
+  AddVerb(provider, "remove", "Delete an identity provider and its users", session,
+          [&session, options] { return RemoveProvider(session, options->request.provider().name()); })
+      .AddOption("NAME", *options->request.mutable_provider()->mutable_name(), "Provider name")
+      .Required();
+  AddVerb(auth, "explain-token", "Show each check of a provider's token; exit code 6 if one fails", session,
+          [&session, options] { return ExplainToken(session, options->token_file); })
+      .AddOption("FILE", options->token_file, "File with the token; default: --token-file, the standard input, or the login")
+      .ValueName("FILE");
+}
+
+}  // namespace flotilla::cli

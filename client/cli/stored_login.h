@@ -1,0 +1,13 @@
+// The tokens that `flotilla login` keeps in a profile.
+#pragma once
+
+#include <string>
+
+#include "client/cpp/error.h"
+
+namespace flotilla::cli {
+
+// The profile's JWT. After half of its lifetime it is refreshed at the provider, and saved. Any thread.
+client::Result<std::string> CurrentLoginToken(const std::string& directory, const std::string& profile);
+
+}  // namespace flotilla::cli
