@@ -165,7 +165,7 @@ class GatewaySecurityTest(SecuredGatewayScene):
         self.assertEqual(self.authenticate(self.raw_connection(), plain("eve", key))[0], ILLEGAL_SASL_STATE)
 
         response = self.raw_connection().call(Api.SaslHandshake, 1, string("GSSAPI"))
-        self.assertEqual((response.int16(), response.array(response.string)), (UNSUPPORTED_SASL_MECHANISM, MECHANISMS))
+        self.assertEqual((response.int16(), response.array(response.string)), (UNSUPPORTED_SASL_MECHANISM, [*MECHANISMS, "OAUTHBEARER"]))
         in_use = self.raw_connection(certificate="eve")
         self.assert_served(in_use)
         self.assertEqual(in_use.call(Api.SaslHandshake, 1, string("PLAIN")).int16(), ILLEGAL_SASL_STATE)

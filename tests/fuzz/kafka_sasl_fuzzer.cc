@@ -1,4 +1,5 @@
-// Arbitrary bytes as a SASL PLAIN message, and as a bare token after SaslHandshake v0. The nodes parse SCRAM: see credentials_fuzzer.cc.
+// Arbitrary bytes as a SASL PLAIN or OAUTHBEARER message, and as a bare token after SaslHandshake v0. The nodes parse SCRAM: see
+// credentials_fuzzer.cc.
 #include "client/gateway/kafka/sasl_messages.h"
 #include "client/gateway/kafka/wire/cluster_messages.h"
 #include "storage/base/utf8.h"
@@ -12,6 +13,10 @@ FLOTILLA_FUZZ(input) {
     CHECK(!credentials->user.empty());
     CHECK(IsUtf8(credentials->user));
     CHECK(input.ends_with(credentials->user + '\0' + credentials->secret));
+  }
+  if (const Result<kafka::BearerCredentials> credentials = kafka::ParseBearerMessage(input); credentials.ok()) {
+    CHECK(!credentials->token.empty());
+    CHECK(IsUtf8(credentials->token));
   }
   const wire::RequestFrame frame = kafka::BareTokenToRequest(Bytes(nullptr, input));
   const Result<wire::SaslAuthenticateRequest> request = wire::Decode<wire::SaslAuthenticateRequest>(frame.body, frame.header.api_version);

@@ -1,6 +1,7 @@
 import { createRoot } from "react-dom/client";
 import { toApiError } from "./api/errors";
 import { logInWithLink } from "./api/session";
+import { resumeSignIn } from "./api/signIn";
 import { getToken, requestTokenFromOtherTabs } from "./api/token";
 import { App } from "./app/App";
 import "./console.css";
@@ -16,14 +17,14 @@ async function findToken(): Promise<void> {
   const code = linkCode();
   if (code !== undefined) replaceRoute("#/");
   if (getToken() === null) requestTokenFromOtherTabs();
-  if (code !== undefined) await logInWithLink(code);
+  await (code === undefined ? resumeSignIn() : logInWithLink(code));
 }
 
 async function start(): Promise<void> {
   startTheme();
-  const linkError = await findToken().then(() => undefined, toApiError);
+  const loginError = await findToken().then(() => undefined, toApiError);
   addEventListener("hashchange", () => linkCode() !== undefined && location.reload());
-  createRoot(document.getElementById("root") as HTMLElement).render(<App linkError={linkError} />);
+  createRoot(document.getElementById("root") as HTMLElement).render(<App loginError={loginError} />);
 }
 
 void start();

@@ -1,6 +1,7 @@
 // On whose behalf a call is made. The nodes apply this user's grants and quotas, and write this address to the audit log.
 #pragma once
 
+#include <optional>
 #include <stop_token>
 #include <string>
 #include <string_view>
@@ -12,6 +13,9 @@
 namespace flotilla::gateway {
 
 inline constexpr std::string_view kAnonymousUser = "(nobody)";
+
+// How long a connection or a request outlives its token. A client may re-authenticate at the last moment.
+inline constexpr Duration kTokenExpiryGrace = std::chrono::seconds(2);
 
 struct Caller {
   // The gateway's own user and grants. Never for a client's request.
@@ -35,6 +39,8 @@ struct Caller {
   client::Error rejection;
   // The longest delay that a quota has imposed on a call.
   Duration throttle_time = Duration::zero();
+  // Of an HTTP request's token.
+  std::optional<MonotonicTime> token_expiry;
 };
 
 }  // namespace flotilla::gateway

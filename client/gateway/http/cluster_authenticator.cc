@@ -16,11 +16,10 @@ namespace {
 
 constexpr size_t kCachedLoginsMax = 10'000;
 constexpr std::chrono::milliseconds kLoginCacheTime = std::chrono::seconds(60);
-// Below the nodes' limit for an AuthenticateRequest.
+// Below the nodes' limit for a user and a password. They explain an oversized bearer token themselves.
 constexpr size_t kAuthorizationBytesMax = size_t{8} << 10;
 
 client::Result<v1::AuthenticateRequest> ParseAuthorization(std::string_view header) {
-  if (header.size() > kAuthorizationBytesMax) return Unauthenticated("the Authorization header is longer than 8 KiB");
   const size_t space = std::min(header.find(' '), header.size());
   const std::string scheme = cli::LowerCase(std::string(header.substr(0, space)));
   const std::string value = cli::TrimSpace(header.substr(space));
@@ -29,6 +28,7 @@ client::Result<v1::AuthenticateRequest> ParseAuthorization(std::string_view head
     credential.set_bearer_token(value);
     return credential;
   }
+  if (header.size() > kAuthorizationBytesMax) return Unauthenticated("the Authorization header is longer than 8 KiB");
   const std::string pair = scheme == "basic" ? FromBase64(value).value_or("") : "";
   const size_t colon = pair.find(':');
   if (colon == 0 || colon == std::string::npos || colon + 1 == pair.size() || !IsUtf8(pair.substr(0, colon))) {
@@ -83,6 +83,7 @@ Task<client::Result<Caller>> ClusterAuthenticator::Authenticate(const Request& r
     if (!login->error.ok()) co_return login->error;
     caller.user = login->user;
     caller.credential_id = login->credential_id;
+    caller.token_expiry = login->token_expiry;
   }
   if (caller.user == kAnonymousUser && !settings_.allow_anonymous) co_return Unauthenticated("the request has no credentials");
   CHECK(!caller.user.empty());
@@ -137,6 +138,7 @@ Task<void> ClusterAuthenticator::Verify(const v1::AuthenticateRequest& credentia
   const client::Error error = co_await backend_.Call(gateway, credential, response, options);
   const std::chrono::milliseconds lifetime(response.lifetime_ms());
   login.expiry = start + (lifetime.count() > 0 ? std::min(lifetime, kLoginCacheTime) : kLoginCacheTime);
+  if (lifetime.count() > 0) login.token_expiry = loop_.Now() + lifetime;
   login.error = ExplainOldNode(credential, error);
   login.user = response.user();
   login.credential_id = response.credential_id();

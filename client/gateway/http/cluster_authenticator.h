@@ -7,6 +7,7 @@
 #include <list>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "client/gateway/http/authenticator.h"
@@ -39,7 +40,8 @@ class ClusterAuthenticator final : public Authenticator {
     client::Error error;
     std::string user;
     std::string credential_id;
-    MonotonicTime expiry;
+    MonotonicTime expiry;  // of this cache entry
+    std::optional<MonotonicTime> token_expiry;
     std::list<std::string>::iterator position;
   };
   using LoginPointer = std::shared_ptr<Login>;

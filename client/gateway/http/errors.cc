@@ -43,7 +43,7 @@ constexpr std::array<ErrorRow, 17> kCodeRows = {{
     {"internal", 500, kLogHint},
     {"unavailable", 503, kRetryHint},
     {"data_loss", 500, kLogHint},
-    {"unauthenticated", 401, "Send an API key (curl -H 'Authorization: Bearer KEY'), or a user and password (curl -u USER)."},
+    {"unauthenticated", 401, "Send an API key or a token (curl -H 'Authorization: Bearer KEY'), or a user and password (curl -u USER)."},
 }};
 
 constexpr auto kReasonRows = std::to_array<ErrorRow>({

@@ -43,7 +43,7 @@ constexpr std::string_view kOpenApiOwnPaths = R"(
 // Ends inside `schemas`.
 constexpr std::string_view kOpenApiComponents = R"(
 "components":{
-"securitySchemes":{"bearer":{"type":"http","scheme":"bearer","description":"An API key, or a token of Login"},
+"securitySchemes":{"bearer":{"type":"http","scheme":"bearer","description":"An API key, a token of Login, or an identity provider's token"},
  "basic":{"type":"http","scheme":"basic","description":"A user with its password or one of its API keys"}},
 "responses":{"Error":{"description":"The request failed","content":{"application/json":{"schema":{"$ref":"#/components/schemas/Error"}}}}},
 "schemas":{

@@ -44,7 +44,7 @@ MatchedRoute MatchRoute(Target target, const std::vector<std::string>& base_path
 
   MatchedRoute route;
   if (path.size() == 2) route.method = FindApiMethod("/" + path[0] + "/" + path[1]);
-  if (route.method != nullptr) route.kind = route.method->name() == "Login" ? RouteKind::kLogin : RouteKind::kCall;
+  if (route.method != nullptr) route.kind = NeedsNoCredentials(*route.method) ? RouteKind::kLogin : RouteKind::kCall;
   else if (!path.empty() && path[0] == "topics") route.kind = RouteKind::kTopics;
   else if (path.size() == 2 && path[0] == "api" && path[1] == "session") route.kind = RouteKind::kSession;
   else if (path.size() == 2 && path[0] == "api" && path[1] == "link") route.kind = RouteKind::kLink;
@@ -182,9 +182,18 @@ struct Router::State {
     if (route.kind == RouteKind::kUnknown) co_return RouteNotFound(request, SuggestMethod(route.target));
     const bool topics = route.kind == RouteKind::kTopics;
     if (topics && services.settings.read_only && request.method != "GET") co_return ReadOnly(cli::Excerpt(request.method));
+    // The nodes do not know when the token expires.
+    std::stop_source ended;
+    const std::stop_callback<RequestStop> on_stop(stop, RequestStop{&ended});
+    std::optional<Timer> expiry;
+    if (caller->token_expiry) expiry.emplace(services.loop, *caller->token_expiry + kTokenExpiryGrace, RequestStop{&ended});
+    caller->stop = ended.get_token();
     Context context{.request = request, .target = route.target, .caller = *caller, .writer = writer};
     const Task<client::Error> task = Run(route, context);
     const client::Error error = co_await task;
+    if (ended.stop_requested() && !stop.stop_requested()) {
+      co_return Unauthenticated("the token has expired during the request; a change may have been applied");
+    }
     if (!caller->rejection.ok() || error.code() == client::ErrorCode::kUnauthenticated) authenticator.Forget(request, address);
     co_return error;
   }

@@ -11,6 +11,8 @@ namespace flotilla::gateway::kafka {
 inline constexpr size_t kRequestBytesMin = 10;
 // The size limit before authentication. It holds any SASL message that the nodes accept.
 inline constexpr size_t kUnauthenticatedRequestBytesMax = size_t{20} << 10;
+// The same after a handshake for OAUTHBEARER. It is well above the nodes' limit, so that an oversized token gets their message.
+inline constexpr size_t kBearerRequestBytesMax = size_t{64} << 10;
 // Requests up to this size bypass the memory budget, so that a heartbeat never waits behind other clients' batches.
 inline constexpr size_t kUnbudgetedRequestBytesMax = size_t{4} << 10;
 

@@ -1,6 +1,7 @@
 #include "client/gateway/kafka/sasl_messages.h"
 
 #include <algorithm>
+#include <cctype>
 #include <cstdint>
 #include <utility>
 
@@ -39,6 +40,25 @@ Result<PlainCredentials> ParsePlainMessage(std::string_view message) {
   if (!IsUtf8(user)) return InvalidPlainMessage("has a user name that is not UTF-8");
   if (!authorization_id.empty() && authorization_id != user) return InvalidPlainMessage("has an authorization id other than its user");
   return PlainCredentials{.user = std::string(user), .secret = std::string(secret)};
+}
+
+Result<BearerCredentials> ParseBearerMessage(std::string_view message) {
+  constexpr std::string_view kAuth = "\1auth=";
+  constexpr std::string_view kScheme = "bearer ";
+  const Status malformed(Reason::kInvalidArgument, "the OAUTHBEARER message has no bearer token in the form of RFC 7628");
+  const std::string_view header = message.substr(0, message.find('\1'));
+  const bool names_user = header.starts_with("n,a=") && header.ends_with(',');
+  const size_t auth = message.find(kAuth);
+  if ((header != "n,," && !names_user) || auth == std::string_view::npos || !message.ends_with('\1')) return malformed;
+  std::string_view value = message.substr(auth + kAuth.size());
+  value = value.substr(0, value.find('\1'));
+  const auto same = [](char wanted, unsigned char c) { return wanted == std::tolower(c); };
+  if (!std::ranges::equal(kScheme, value.substr(0, kScheme.size()), same)) return malformed;
+  // Clients pass on the line end of a token's file.
+  const size_t first = value.find_first_not_of(" \r\n", kScheme.size());
+  if (first == std::string_view::npos || !IsUtf8(value)) return malformed;
+  return BearerCredentials{.authorization_id = std::string(names_user ? header.substr(4, header.size() - 5) : ""),
+                           .token = std::string(value.substr(first, value.find_last_not_of(" \r\n") + 1 - first))};
 }
 
 wire::RequestFrame BareTokenToRequest(const Bytes& token) { return {.header = BareTokenHeader(), .body = WithSizePrefix(token)}; }

@@ -2,7 +2,11 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
+
+#include "client/gateway/kafka/limits.h"
+#include "storage/base/clock.h"
 
 namespace flotilla::gateway::kafka {
 
@@ -10,6 +14,7 @@ namespace flotilla::gateway::kafka {
 enum class SaslStep : uint8_t {
   kHandshake,  // or any other request, if the client does not use SASL
   kPlain,
+  kBearer,
   kScramFirst,
   kScramFinal,
   // SASL has succeeded, or the client has sent other requests instead. The connection's user no longer changes.
@@ -19,6 +24,7 @@ enum class SaslStep : uint8_t {
 struct SaslState {
   // Whether a handshake has begun an exchange that is not complete.
   bool in_progress() const { return next != SaslStep::kHandshake && next != SaslStep::kNone; }
+  size_t request_bytes_max() const { return next == SaslStep::kBearer ? kBearerRequestBytesMax : kUnauthenticatedRequestBytesMax; }
 
   SaslStep next = SaslStep::kHandshake;
   // After SaslHandshake v0, the exchange consists of bare tokens instead of SaslAuthenticate requests.
@@ -27,6 +33,8 @@ struct SaslState {
   // The first round of SCRAM, which the second round repeats to the cluster.
   std::string client_first;
   std::string server_first;
+  // When the connection's token expires.
+  std::optional<MonotonicTime> session_end;
 };
 
 }  // namespace flotilla::gateway::kafka

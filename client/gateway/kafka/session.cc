@@ -159,7 +159,7 @@ Task<std::optional<size_t>> Session::ReadSize() {
 }
 
 bool Session::AcceptSize(size_t size) {
-  const size_t limit = MustAuthenticate() ? kUnauthenticatedRequestBytesMax : listener_.services.settings.request_bytes_max;
+  const size_t limit = MustAuthenticate() ? connection_.sasl.request_bytes_max() : listener_.services.settings.request_bytes_max;
   if (size >= kRequestBytesMin && size <= limit) return true;
   std::string reason = ProtocolHint(size);
   if (reason.empty()) {
@@ -207,6 +207,7 @@ Task<void> Session::Process(Frame frame) {
     co_await Handle(decoded, slot, reply);
     decoded.body = Bytes();
     if (bare_token) reply.frame = ResponseToBareToken(reply.frame);
+    if (decoded.header.api_key == wire::ApiKey::kSaslAuthenticate) ScheduleSessionEnd();
   } else {
     reply.close_reason = "malformed request header: " + std::string(request.status().message());
   }
@@ -281,6 +282,12 @@ std::function<void()> Session::AllowNextCallback(Slot slot, bool is_produce) {
     if (!is_produce || std::exchange(slot->allows_next, true)) return;
     if (const auto next = std::next(slot); next != in_flight_.end()) next->turn.NotifyAll();
   };
+}
+
+void Session::ScheduleSessionEnd() {
+  session_timer_.reset();
+  const std::optional<MonotonicTime> end = connection_.sasl.session_end;
+  if (end) session_timer_.emplace(loop_, *end + kTokenExpiryGrace, [this] { StopAcceptingRequests(); });
 }
 
 void Session::StopAcceptingRequests() {

@@ -62,6 +62,7 @@ class Session {
   bool MayStart(Slot slot, bool is_produce);
   std::function<void()> AllowNextCallback(Slot slot, bool is_produce);
 
+  void ScheduleSessionEnd();
   void StopAcceptingRequests();
   void Abort();
   void ReportError(std::string_view client_id, const std::string& reason);
@@ -74,6 +75,7 @@ class Session {
   ConnectionState connection_;
   const MonotonicTime authentication_deadline_;
   MonotonicTime last_active_;
+  std::optional<Timer> session_timer_;
 
   std::list<InFlight> in_flight_;  // in request order
   size_t in_flight_bytes_ = 0;

@@ -27,5 +27,24 @@ TEST(PlainMessageTest, MalformedMessagesAreRejected) {
   }
 }
 
+// '|' stands for the separator 0x01.
+std::string ParsedBearer(std::string message) {
+  std::ranges::replace(message, '|', '\1');
+  const Result<BearerCredentials> credentials = ParseBearerMessage(message);
+  return credentials.ok() ? credentials->authorization_id + ":" + credentials->token : "invalid";
+}
+
+TEST(BearerMessageTest, TheTokenIsFoundAmongExtensions) {
+  EXPECT_EQ(ParsedBearer("n,,|auth=Bearer a.b.c||"), ":a.b.c");
+  EXPECT_EQ(ParsedBearer("n,a=ann,|host=h|auth=bearer  a.b.c\r\n|trace=1||"), "ann:a.b.c");
+}
+
+TEST(BearerMessageTest, MalformedMessagesAreRejected) {
+  for (const char* message : {"", "|", "n,,||", "n,,|auth=Bearer ||", "n,,|auth=Basic x||", "n,,|auth=Bearer x", "p=tls,,|auth=Bearer x||",
+                              "n,a=|auth=Bearer x||", "n,,|auth=Bearer \xff||"}) {
+    EXPECT_EQ(ParsedBearer(message), "invalid") << message;
+  }
+}
+
 }  // namespace
 }  // namespace flotilla::gateway::kafka

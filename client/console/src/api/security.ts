@@ -93,3 +93,8 @@ export async function listAuditEvents(pageToken: string, signal: AbortSignal): P
   const page = await read<Response>("SecurityService/ListAuditEvents", request, signal);
   return { items: page.events, nextPageToken: page.nextPageToken };
 }
+
+/** Such a user is named "PROVIDER/NAME". It has no password or keys, and its roles come from its groups. */
+export function isProviderUser(name: string): boolean {
+  return name.includes("/");
+}

@@ -2,6 +2,7 @@ import { useEffect, useMemo, useState, useSyncExternalStore } from "react";
 import { ApiError } from "../api/errors";
 import { UNAUTHENTICATED_EVENT } from "../api/http";
 import { getSession, Session } from "../api/session";
+import { sessionOf } from "../api/signIn";
 import { discardToken, getToken, LOGOUT_EVENT, subscribeToToken } from "../api/token";
 import { Failure } from "../components/States";
 import { refreshQueries, useQuery } from "../hooks/useQuery";
@@ -11,9 +12,9 @@ import { LoginPage } from "../pages/login/LoginPage";
 import { LoginDialog } from "./LoginDialog";
 import { Shell } from "./Shell";
 
-export function App({ linkError }: { linkError?: ApiError }) {
+export function App({ loginError }: { loginError?: ApiError }) {
   const token = useSyncExternalStore(subscribeToToken, getToken);
-  const { data: session, error } = useQuery(token, (signal) => getSession(token, signal));
+  const { data: session, error } = useQuery(sessionOf(token), (signal) => getSession(token, signal));
   const authenticated = session?.authenticated === true;
   // Its page stays mounted after the login has expired, so that an open form survives.
   const [lastSession, setLastSession] = useState<Session>();
@@ -36,7 +37,7 @@ export function App({ linkError }: { linkError?: ApiError }) {
   }, [session]);
 
   const login = session ? (
-    <LoginPage method={session.login} linkError={linkError} expiredUser={lastSession?.user} />
+    <LoginPage method={session.login} loginError={loginError} expiredUser={lastSession?.user} />
   ) : (
     <main className="centered">
       {error ? <Failure error={error} /> : <span className="spinner" role="status" aria-label="Loading" />}

@@ -1,7 +1,9 @@
 import { FormEvent, useState } from "react";
 import { ApiError, refusedByProxy } from "../../api/errors";
 import { isBehindBasicAuth } from "../../api/http";
+import { isProviderUser } from "../../api/security";
 import { logInWithApiKey, logInWithPassword, Session } from "../../api/session";
+import { beginSignIn, listSignInProviders } from "../../api/signIn";
 import { Button } from "../../components/Button";
 import { Command } from "../../components/Command";
 import { Segmented, TextField } from "../../components/Form";
@@ -18,7 +20,7 @@ const CREDENTIALS = [
 
 interface Props {
   method: Session["login"];
-  linkError?: ApiError;
+  loginError?: ApiError;
   expiredUser?: string; // whose page is still open
 }
 
@@ -47,7 +49,7 @@ function BasicAuthAdvice({ method }: { method: Session["login"] }) {
   );
 }
 
-function Login({ method, linkError, expiredUser }: Props) {
+function Login({ method, loginError, expiredUser }: Props) {
   return (
     <>
       {expiredUser && (
@@ -55,10 +57,11 @@ function Login({ method, linkError, expiredUser }: Props) {
           Log in as {expiredUser} to continue where you were. An open form is kept.
         </Notice>
       )}
-      {method === "password" && <LoginForm initialUser={expiredUser} />}
+      {method === "password" && <ProviderButtons loginError={loginError} />}
+      {method === "password" && <LoginForm initialUser={isProviderUser(expiredUser ?? "") ? "" : expiredUser} />}
       {method === "link" && (
         <>
-          <ErrorNotice error={linkError} />
+          <ErrorNotice error={loginError} />
           <p>Open the link that this command prints. A link works once; press Enter in its terminal for a new one.</p>
           <Command text="flotilla console" />
         </>
@@ -69,6 +72,22 @@ function Login({ method, linkError, expiredUser }: Props) {
           <code>http.allow_anonymous</code> in its settings.
         </Notice>
       )}
+    </>
+  );
+}
+
+function ProviderButtons({ loginError }: { loginError?: ApiError }) {
+  const providers = useQuery("providers", listSignInProviders).data ?? [];
+  const { run, busy, error } = useAction();
+  const failure = error ?? loginError;
+  return (
+    <>
+      {failure && <Notice tone="bad" title={capitalize(failure.message)} />}
+      {providers.map((provider) => (
+        <Button key={provider.name} variant="primary" disabled={busy} onClick={() => run(() => beginSignIn(provider))}>
+          Sign in with {provider.name}
+        </Button>
+      ))}
     </>
   );
 }

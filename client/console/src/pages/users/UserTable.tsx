@@ -1,4 +1,4 @@
-import { listUsers, User } from "../../api/security";
+import { isProviderUser, listUsers, User } from "../../api/security";
 import { Badge } from "../../components/Badge";
 import { DialogButton } from "../../components/DialogButton";
 import { matchesFilter } from "../../components/Form";
@@ -20,11 +20,14 @@ const COLUMNS: Column<User>[] = [
   {
     title: "Credentials",
     secondary: true,
-    cell: ({ passwordSet, keys }) => (
+    cell: ({ name, passwordSet, keys }) => (
       <>
         {passwordSet && <Badge>Password</Badge>}
         {keys.length > 0 && <Badge>{plural(keys.length, "API key")}</Badge>}
-        {!passwordSet && keys.length === 0 && <span className="muted">Certificate only</span>}
+        {isProviderUser(name) && <Badge>Identity provider</Badge>}
+        {!passwordSet && keys.length === 0 && !isProviderUser(name) && (
+          <span className="muted">Certificate only</span>
+        )}
       </>
     ),
   },
@@ -59,7 +62,7 @@ function Actions({ user }: { user: User }) {
   const access = useAccess();
   return (
     <>
-      {access.allowsChange("ALTER", "USER", user.name) && (
+      {access.allowsChange("ALTER", "USER", user.name) && !isProviderUser(user.name) && (
         <>
           <DialogButton label={`API keys of ${user.name}`} icon="key" variant="icon">
             {(close) => <ApiKeysDialog user={user} onClose={close} />}
