@@ -7,7 +7,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
 	"net/netip"
 	"os"
@@ -48,8 +47,14 @@ type Options struct {
 	CA, Cert, Key string
 	// TLSName is the name that the nodes' certificates carry. Default: that of `flotilla cert`.
 	TLSName string
-	// APIKey is sent with every call, and needs CA. Default: the variable FLOTILLA_API_KEY.
+	// APIKey is sent with every call. Set at most one of APIKey, TokenFile and TokenCallback. Each needs CA. The default is
+	// the variable FLOTILLA_API_KEY, or else FLOTILLA_TOKEN_FILE.
 	APIKey string
+	// TokenFile is the name of a file with an identity provider's JWT. It is read for each login and renewal.
+	TokenFile string
+	// TokenCallback returns an identity provider's JWT. It is called for each login and renewal, by one goroutine. Its
+	// context ends when the client is closed.
+	TokenCallback func(context.Context) (string, error)
 	// Patience is the retry timeout for a context without a deadline. Default: 2 minutes, and 15 seconds before any node
 	// was reached. It is also the default of ProducerOptions.DeliveryTimeout.
 	Patience time.Duration
@@ -101,9 +106,8 @@ func Connect(addresses string, options *Options) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	nodes, err := newNodePool(bootstrap, append([]grpc.DialOption{
+	nodes, err := newNodePool(bootstrap, identity, append([]grpc.DialOption{
 		grpc.WithTransportCredentials(security),
-		identity,
 		grpc.WithNoProxy(),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: pingAfter, Timeout: pingTimeout, PermitWithoutStream: true}),
 		grpc.WithConnectParams(grpc.ConnectParams{
@@ -136,31 +140,6 @@ func (c *Client) retryTimeout() time.Duration {
 		return min(c.timeout, firstRetryTimeout)
 	}
 	return c.timeout
-}
-
-// --- API keys
-
-type apiKey string
-
-func (k apiKey) GetRequestMetadata(context.Context, ...string) (map[string]string, error) {
-	return map[string]string{"authorization": "Bearer " + string(k)}, nil
-}
-
-func (apiKey) RequireTransportSecurity() bool { return true }
-
-func (o *Options) identity() (grpc.DialOption, error) {
-	key := strings.TrimSpace(cmp.Or(o.APIKey, os.Getenv("FLOTILLA_API_KEY")))
-	switch {
-	case key == "":
-		return grpc.EmptyDialOption{}, nil
-	case o.CA == "":
-		return nil, errors.New("flotilla: an API key (Options.APIKey or FLOTILLA_API_KEY) is not sent without TLS; set Options.CA")
-	case strings.ContainsFunc(key, func(r rune) bool { return r < '!' || r > '~' }):
-		return nil, errors.New("flotilla: the API key has a space or a character that is not ASCII; copy it again")
-	case o.APIKey == "" && o.Cert != "":
-		slog.Warn("flotilla: FLOTILLA_API_KEY takes precedence over the certificate; unset it, or pass the key as APIKey if that is intended")
-	}
-	return grpc.WithPerRPCCredentials(apiKey(key)), nil
 }
 
 // --- TLS

@@ -62,11 +62,15 @@ func (p *nodePool) keepRefreshing(refresh func(context.Context) bool) {
 }
 
 func (p *nodePool) refreshMetadata(ctx context.Context) bool {
+	token, failure := p.bearer(ctx)
+	if failure != nil {
+		return !failure.transient()
+	}
 	n, failure := p.pick(ctx)
 	if failure != nil {
 		return false
 	}
-	cluster, failure := n.getMetadata(ctx)
+	cluster, failure := n.getMetadata(ctx, token)
 	if failure != nil {
 		p.report(n, failure)
 		return !failure.transient()
@@ -83,10 +87,10 @@ func (p *nodePool) refreshMetadata(ctx context.Context) bool {
 	return true
 }
 
-func (n *node) getMetadata(ctx context.Context) (*flotillav1.GetMetadataResponse, *Error) {
+func (n *node) getMetadata(ctx context.Context, token bearer) (*flotillav1.GetMetadataResponse, *Error) {
 	var trailer metadata.MD
 	request := &flotillav1.GetMetadataRequest{NodesOnly: true}
-	response, err := flotillav1.NewClusterServiceClient(n.conn).GetMetadata(ctx, request, grpc.Trailer(&trailer))
+	response, err := flotillav1.NewClusterServiceClient(n.conn).GetMetadata(ctx, request, token.option(), grpc.Trailer(&trailer))
 	if err != nil {
 		return nil, errorFrom(err, trailer)
 	}
@@ -186,7 +190,14 @@ func (p *nodePool) verifying(n *node) bool {
 func (p *nodePool) verify(n *node, check *clusterCheck) {
 	ctx, cancel := context.WithTimeout(p.ctx, refreshTimeout)
 	defer cancel()
-	cluster, _ := n.getMetadata(ctx)
+	token, jwt := p.identity.last()
+	cluster, failure := n.getMetadata(ctx, token)
+	// The token may have expired, and then only the nodes that are checked can issue a new one.
+	if failure != nil && failure.Reason == unauthenticated && jwt != "" {
+		if response, failure := n.login(ctx, &flotillav1.LoginRequest{ProviderToken: jwt}); failure == nil {
+			cluster, _ = n.getMetadata(ctx, bearer(response.Token))
+		}
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	check.clusterID, check.endedAt = cluster.GetClusterId(), time.Now()

@@ -66,6 +66,12 @@ func (e *Error) Error() string {
 
 func (e *Error) transient() bool { return e.Retry != flotillav1.Retry_RETRY_NEVER }
 
+func (e *Error) withRetry(retry flotillav1.Retry) *Error {
+	changed := *e
+	changed.Retry = retry
+	return &changed
+}
+
 // Unwrap makes errors.Is find context.Canceled, context.DeadlineExceeded and ErrClosed.
 func (e *Error) Unwrap() error { return e.cause }
 
@@ -99,7 +105,7 @@ func (e *Error) Hint() string {
 			}
 		}
 	case flotillav1.ErrorReason_ERROR_REASON_UNAUTHENTICATED:
-		return "here that is Options.CA, with Options.APIKey or with Options.Cert and Options.Key"
+		return "here that is Options.CA, with Options.APIKey, Options.TokenFile or Options.TokenCallback, or with Options.Cert and Options.Key"
 	case flotillav1.ErrorReason_ERROR_REASON_NOT_INITIALIZED:
 		return "flotilla cluster init"
 	case flotillav1.ErrorReason_ERROR_REASON_TOPIC_NOT_FOUND:

@@ -45,6 +45,7 @@ type node struct {
 // nodePool picks a node for each attempt of a call. discovery.go keeps its addresses up to date.
 type nodePool struct {
 	bootstrap   []string
+	identity    *identity
 	dialOptions []grpc.DialOption
 	ctx         context.Context // ends with close
 	stop        context.CancelFunc
@@ -62,8 +63,9 @@ type nodePool struct {
 	failed     signal // a call or a connection
 }
 
-func newNodePool(bootstrap []string, dialOptions []grpc.DialOption) (*nodePool, error) {
-	p := &nodePool{bootstrap: bootstrap, dialOptions: dialOptions, nodes: map[string]*node{}, resolved: map[string][]string{}}
+func newNodePool(bootstrap []string, identity *identity, dialOptions []grpc.DialOption) (*nodePool, error) {
+	p := &nodePool{bootstrap: bootstrap, identity: identity, dialOptions: dialOptions,
+		nodes: map[string]*node{}, resolved: map[string][]string{}}
 	p.ctx, p.stop = context.WithCancel(context.Background())
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -72,6 +74,9 @@ func newNodePool(bootstrap []string, dialOptions []grpc.DialOption) (*nodePool, 
 			p.stop()
 			return nil, err
 		}
+	}
+	if identity.readJWT != nil {
+		go p.keepLoggedIn()
 	}
 	return p, nil
 }

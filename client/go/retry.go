@@ -90,13 +90,18 @@ func (c channel) Invoke(ctx context.Context, method string, request, response an
 }
 
 func (c channel) attempt(ctx context.Context, method string, request, response any, options []grpc.CallOption) *Error {
-	n, failure := c.nodes.pick(ctx)
+	token, n, failure := c.prepare(ctx)
 	if failure != nil {
 		return failure
 	}
 	var trailer metadata.MD
-	if err := n.conn.Invoke(ctx, method, request, response, append(slices.Clip(options), grpc.Trailer(&trailer))...); err != nil {
-		return c.failed(ctx, n, errorFrom(err, trailer))
+	options = append(slices.Clip(options), token.option(), grpc.Trailer(&trailer))
+	if err := n.conn.Invoke(ctx, method, request, response, options...); err != nil {
+		failure := errorFrom(err, trailer)
+		if c.nodes.identity.rejected(token, failure.Reason) {
+			failure.Retry = flotillav1.Retry_RETRY_SAFE
+		}
+		return c.failed(ctx, n, failure)
 	}
 	c.nodes.reached.Store(true)
 	if resultError := policyOf(options).resultError; resultError != nil {
@@ -105,6 +110,16 @@ func (c channel) attempt(ctx context.Context, method string, request, response a
 		}
 	}
 	return nil
+}
+
+// The bearer and the node of an attempt.
+func (c channel) prepare(ctx context.Context) (bearer, *node, *Error) {
+	token, failure := c.nodes.bearer(ctx)
+	if failure != nil {
+		return "", nil, failure
+	}
+	n, failure := c.nodes.pick(ctx)
+	return token, n, failure
 }
 
 // A call that its caller has cancelled says nothing about the node.
@@ -184,7 +199,7 @@ func sleep(ctx context.Context, pause time.Duration) bool {
 // NewStream opens a stream on one node. It is not reopened when it breaks.
 func (c channel) NewStream(ctx context.Context, description *grpc.StreamDesc, method string,
 	options ...grpc.CallOption) (grpc.ClientStream, error) {
-	n, failure := c.nodes.pick(ctx)
+	token, n, failure := c.prepare(ctx)
 	if failure != nil {
 		if ctx.Err() != nil {
 			return nil, gaveUp(ctx, failure)
@@ -194,11 +209,11 @@ func (c channel) NewStream(ctx context.Context, description *grpc.StreamDesc, me
 	if picked := policyOf(options).picked; picked != nil {
 		picked(n)
 	}
-	opened, err := n.conn.NewStream(ctx, description, method, options...)
+	opened, err := n.conn.NewStream(ctx, description, method, append(slices.Clip(options), token.option())...)
 	if err != nil {
 		return nil, c.failed(ctx, n, errorFrom(err, nil))
 	}
-	return &stream{ClientStream: opened, channel: c, ctx: ctx, node: n}, nil
+	return &stream{ClientStream: opened, channel: c, ctx: ctx, node: n, token: token}, nil
 }
 
 // A stream whose errors are of type *Error.
@@ -207,14 +222,24 @@ type stream struct {
 	channel channel
 	ctx     context.Context // the caller's
 	node    *node
+	token   bearer
 }
 
 func (s *stream) RecvMsg(message any) error {
 	err := s.ClientStream.RecvMsg(message)
+	identity := s.channel.nodes.identity
+	// A ProduceStream checks the token for each request, and rejects it in the response.
+	if response, ok := message.(*flotillav1.ProduceStreamResponse); ok && identity.rejected(s.token, response.GetError().GetReason()) {
+		response.GetError().Retry = flotillav1.Retry_RETRY_SAFE
+	}
 	if err == nil || errors.Is(err, io.EOF) {
 		return err
 	}
-	return s.channel.failed(s.ctx, s.node, errorFrom(err, s.Trailer()))
+	failure := errorFrom(err, s.Trailer())
+	if identity.rejected(s.token, failure.Reason) {
+		failure.Retry = flotillav1.Retry_RETRY_IF_IDEMPOTENT // earlier requests may have been applied
+	}
+	return s.channel.failed(s.ctx, s.node, failure)
 }
 
 // A message of a stream, or why the stream has ended.

@@ -235,7 +235,12 @@ func (s *sender) handle(received streamResponse) {
 		return
 	}
 	if received.err != nil {
-		s.retryLater(errorFrom(received.err, nil))
+		// Only a failed login is permanent before the stream has a node.
+		if failure := errorFrom(received.err, nil); !failure.transient() && s.stream.node.Load() == nil {
+			s.failWithoutToken(failure)
+		} else {
+			s.retryLater(failure)
+		}
 		return
 	}
 	at := slices.IndexFunc(s.inFlight, func(b *batch) bool { return b.correlationID == received.response.CorrelationId })
@@ -304,6 +309,15 @@ func (s *sender) retryLater(failure *Error) {
 	s.closeStream()
 	s.lastError = failure
 	s.resumeAt = time.Now().Add(s.backoff.next(failure.RetryAfter))
+}
+
+func (s *sender) failWithoutToken(failure *Error) {
+	s.closeStream()
+	if slices.ContainsFunc(s.inFlight, func(b *batch) bool { return b.inDoubt }) {
+		failure = failure.withRetry(flotillav1.Retry_RETRY_IF_IDEMPOTENT) // an earlier attempt may have been stored
+	}
+	s.failAll(failure)
+	s.needsNewID = true
 }
 
 // --- Settling

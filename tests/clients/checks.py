@@ -60,7 +60,8 @@ def tsc(scratch):
 
 def eslint(scratch):
     shutil.copytree(ROOT / "client/node/src", scratch / "src", ignore=shutil.ignore_patterns(*BUILT))
-    shutil.copy(HERE.parent / "kafka/drivers/driver.mjs", scratch / "src")
+    for script in ("kafka/drivers/driver.mjs", "oidc/provider.mjs"):
+        shutil.copy(HERE.parent / script, scratch / "src")
     shutil.copy(HERE / "node/eslint.config.mjs", scratch)
     (scratch / "package.json").write_text("{}")
     packages = ["eslint@9", "@eslint/js@9", "typescript-eslint@8", "typescript@5.9"]

@@ -19,6 +19,7 @@ from conformance_queues import QueueFaultsTest, QueuesTest, WorkersTest  # noqa:
 from conformance_readers import ReadersTest  # noqa: F401
 from conformance_records import RecordsTest  # noqa: F401
 from conformance_retries import RetriesTest  # noqa: F401
+from conformance_tokens import LoginTest, TokenExpiryTest  # noqa: F401
 from conformance_transactions import TransactionFaultsTest, TransactionsTest  # noqa: F401
 from conformance_wire import OutageTest, PermissionsTest, WireTest  # noqa: F401
 from scene import main

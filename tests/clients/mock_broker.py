@@ -8,7 +8,7 @@ import time
 import grpc
 
 from flotilla.v1 import admin_pb2, admin_pb2_grpc, consume_pb2, consume_pb2_grpc, group_pb2, group_pb2_grpc
-from flotilla.v1 import produce_pb2, produce_pb2_grpc, transaction_pb2, transaction_pb2_grpc
+from flotilla.v1 import errors_pb2, produce_pb2, produce_pb2_grpc, security_pb2, security_pb2_grpc, transaction_pb2, transaction_pb2_grpc
 from nodes import wait_until
 
 
@@ -108,6 +108,60 @@ class MockBroker(
         self.written.append(sequence)
         placement = {"base_offset": sequence, "record_count": len(request.items[0].batch.records.records)}
         return produce_pb2.ProduceResponse(results=[{"placements": [placement]}], partition_count=1)
+
+
+class LoginBroker(MockBroker, security_pb2_grpc.LoginServiceServicer):
+    """It issues token-1, token-2 and so on for any JWT that does not start with `expired`. Other calls need a valid token.
+
+    `revoke_at`: sequences at which a stream revokes all tokens, and whether it reports that in a `response` or in its `status`.
+    """
+
+    def __init__(self, credentials, lifetime_ms=600_000, revoke_at=None):
+        super().__init__(credentials)
+        self.logins = []  # requests
+        self.refusals = []  # the reasons for the next logins; None accepts one
+        self.valid = set()  # values of `authorization`
+        self._lifetime_ms = lifetime_ms
+        self._revoke_at = dict(revoke_at or {})
+        security_pb2_grpc.add_LoginServiceServicer_to_server(self, self._server)
+
+    def Login(self, request, context):
+        super()._note("Login", context)
+        self.logins.append(request)
+        if self.refusals and (reason := self.refusals.pop(0)):
+            self._abort(context, reason, "not now")
+        if request.provider_token.startswith("expired"):
+            self._abort(context, "UNAUTHENTICATED", "the JWT has expired")
+        token = f"token-{len(self.logins)}"
+        self.valid.add(f"Bearer {token}")
+        return security_pb2.LoginResponse(token=token, lifetime_ms=self._lifetime_ms)
+
+    def ProduceStream(self, requests, context):
+        self._note("ProduceStream", context)
+        for one in requests:
+            if report := self._revoke_at.pop(one.request.items[0].batch.base_sequence, None):
+                self.valid.clear()
+            if report == "status":
+                self._note("ProduceStream", context)
+            outcome = {"response": self._answer(one.request)} if self._is_valid(context) else {"error": self._error("UNAUTHENTICATED")}
+            yield produce_pb2.ProduceStreamResponse(correlation_id=one.correlation_id, **outcome)
+
+    def _is_valid(self, context):
+        return dict(context.invocation_metadata()).get("authorization") in self.valid
+
+    def _note(self, name, context):
+        super()._note(name, context)
+        if not self._is_valid(context):
+            self._abort(context, "UNAUTHENTICATED")
+
+    def _error(self, reason, message="the token has expired"):
+        code, retry = (16, "RETRY_NEVER") if reason == "UNAUTHENTICATED" else (14, "RETRY_SAFE")
+        return errors_pb2.Error(code=code, reason=f"ERROR_REASON_{reason}", retry=retry, message=message)
+
+    def _abort(self, context, *cause):
+        error = self._error(*cause)
+        context.set_trailing_metadata([("flotilla-error-bin", error.SerializeToString())])
+        context.abort(next(code for code in grpc.StatusCode if code.value[0] == error.code), error.message)
 
 
 class CompactingBroker(MockBroker, consume_pb2_grpc.ConsumeServiceServicer, group_pb2_grpc.GroupServiceServicer):

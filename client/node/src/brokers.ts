@@ -3,9 +3,11 @@ import * as grpc from "@grpc/grpc-js";
 import { readFileSync } from "node:fs";
 import { isIPv6 } from "node:net";
 import { decode, encode, type Method, methodNamed, typeNamed } from "./codec";
-import { type BrokerError, FlotillaError, fromBroker, invalid, isTransient, type Retry } from "./errors";
+import { type BrokerError, closedError, FlotillaError, fromBroker, invalid, isTransient, type Retry } from "./errors";
+import type { LoginResponse } from "./generated";
+import { credentialOf, Login } from "./identity";
 import { type Endpoint, Nodes, stateOf } from "./nodes";
-import { backoffMs, pause, warn } from "./waiting";
+import { backoffMs, pause } from "./waiting";
 
 export interface ConnectOptions {
   /** The authority's certificate, and TLS with it: the path of a file, or PEM text. */
@@ -16,8 +18,15 @@ export interface ConnectOptions {
   key?: string | Buffer;
   /** The name that brokers' certificates carry. Default: "flotilla.internal", as `flotilla cert` makes them. */
   tlsName?: string;
-  /** Sent with every call; needs `ca`. Default: the variable FLOTILLA_API_KEY. Empty: none. */
+  /**
+   * Sent with every call. Empty: none. Give at most one of `apiKey`, `tokenFile` and `tokenCallback`. Each needs `ca`. The default is the
+   * variable FLOTILLA_API_KEY, or else FLOTILLA_TOKEN_FILE.
+   */
   apiKey?: string;
+  /** The path of a file with an identity provider's JWT. It is read for each login and renewal. Empty: none. */
+  tokenFile?: string;
+  /** Returns an identity provider's JWT. It is called for each login and renewal. */
+  tokenCallback?: () => string | Promise<string>;
   /** How long a call may take with all its attempts, milliseconds. Default: 30,000. */
   timeoutMs?: number;
 }
@@ -47,6 +56,8 @@ const PING_EVERY_MS = 10_000;
 const PING_TIMEOUT_MS = 4_000;
 // The kernel of a frozen node still accepts connections, and pings begin only after the handshake.
 const CONNECT_TIMEOUT_MS = 5_000;
+// Of one attempt, after which another node is tried.
+const LOGIN_TIMEOUT_MS = 5_000;
 // The reasons of errors that no node has sent.
 const NO_ANSWER = new Set(["UNREACHABLE", "CONNECTION_LOST", "TIMED_OUT"]);
 /**
@@ -100,17 +111,9 @@ function credentialsOf(options: ConnectOptions): grpc.ChannelCredentials {
   }
 }
 
-// What every call carries.
-function metadataOf(options: ConnectOptions): grpc.Metadata {
+function metadataOf(bearer: string): grpc.Metadata {
   const metadata = new grpc.Metadata();
-  const secret = (options.apiKey ?? process.env["FLOTILLA_API_KEY"] ?? "").trim();
-  if (secret === "") return metadata;
-  if (options.ca === undefined) throw invalid("an API key (apiKey or FLOTILLA_API_KEY) is not sent without TLS; give ca");
-  if (!/^[!-~]+$/.test(secret)) throw invalid("the API key has a space or a character that is not ASCII; copy it again");
-  if (options.apiKey === undefined && options.cert !== undefined) {
-    warn("FLOTILLA_API_KEY takes precedence over the certificate; unset it, or pass the key as apiKey if that is intended");
-  }
-  metadata.set("authorization", `Bearer ${secret}`);
+  if (bearer !== "") metadata.set("authorization", `Bearer ${bearer}`);
   return metadata;
 }
 
@@ -149,7 +152,8 @@ export class Brokers {
   /** Closed in this order: a handler may still send, and records may be written under a lock. */
   readonly work = { consumers: new Set<Work>(), producers: new Set<Work>(), locks: new Set<Work>() };
   private readonly nodes: Nodes;
-  private readonly metadata: grpc.Metadata;
+  private readonly apiKey: string = "";
+  private readonly login: Login | undefined;
   private closing: Promise<void> | undefined;
   private closed = false;
 
@@ -157,7 +161,9 @@ export class Brokers {
     this.timeoutMs = options.timeoutMs ?? 30_000;
     const bootstrap = parseAddresses(addresses);
     const credentials = credentialsOf(options);
-    this.metadata = metadataOf(options);
+    const credential = credentialOf(options);
+    if (typeof credential === "string") this.apiKey = credential;
+    else this.login = new Login(credential, (request) => this.logIn(request));
     const tlsName = options.tlsName ?? "flotilla.internal";
     const channelOptions = {
       "grpc.keepalive_time_ms": PING_EVERY_MS,
@@ -174,10 +180,7 @@ export class Brokers {
     };
     this.nodes = new Nodes(bootstrap, {
       open: (address) => ({ address, channel: new grpc.Client(`dns:${address}`, credentials, channelOptions) }),
-      call: async (endpoint, name, request, timeoutMs, signal) => {
-        const method = methodNamed(name);
-        return decode(method.response, await this.attempt(endpoint, method, encode(method.request, request), timeoutMs, { signal }));
-      },
+      call: (endpoint, name, request, timeoutMs, signal) => this.probe(endpoint, name, request, timeoutMs, signal),
     });
   }
 
@@ -205,21 +208,25 @@ export class Brokers {
    */
   async call<T>(method: Method, request: Buffer, how: Attempts, read: (answer: Buffer) => T): Promise<T> {
     const until = performance.now() + how.timeoutMs;
+    const attemptMs = (): number => Math.min(until - performance.now(), how.attemptMs ?? Infinity);
     let said: FlotillaError | undefined; // before the last attempt
     for (let failures = 0; ; ++failures) {
-      if (this.nodes.failover) await this.nodes.failover;
-      if (this.closed) throw closedError();
-      const endpoint = this.nodes.current;
+      let bearer = this.apiKey;
+      let endpoint: Endpoint | undefined; // undefined: the call was not sent
       try {
-        const timeoutMs = Math.min(until - performance.now(), how.attemptMs ?? Infinity);
-        const answer = read(await this.attempt(endpoint, method, request, timeoutMs, how));
+        if (this.login) bearer = await this.login.token(attemptMs(), how.signal);
+        if (this.nodes.failover) await this.nodes.failover;
+        if (this.closed) throw closedError();
+        endpoint = this.nodes.current;
+        const answer = read(await this.attempt(endpoint, method, request, bearer, attemptMs(), how));
         this.nodes.succeeded(endpoint);
         return answer;
-      } catch (error) {
-        if (!(error instanceof FlotillaError)) throw error;
+      } catch (failure) {
+        if (!(failure instanceof FlotillaError)) throw failure;
+        const error = endpoint && this.login ? this.login.failed(bearer, failure, "SAFE") : failure;
         const again = isTransient(error) && (error.retry === "SAFE" || how.repeatable) && !how.once;
         const pauseMs = backoffMs(error, failures);
-        if (!how.signal?.aborted) this.failed(endpoint, error);
+        if (endpoint && !how.signal?.aborted) this.failed(endpoint, error);
         if (!again || this.closed || how.signal?.aborted || performance.now() + pauseMs >= until) {
           const last = this.withWhatWasSaid(error, said);
           Error.captureStackTrace(last); // of the caller, not of gRPC's callback
@@ -237,10 +244,11 @@ export class Brokers {
    * that the broker has failed.
    */
   async *stream(method: Method, requests: Iterable<Buffer> | AsyncIterable<Buffer>, signal?: AbortSignal): AsyncGenerator<Buffer, void> {
+    const bearer = this.login ? await this.login.token(this.timeoutMs, signal) : this.apiKey;
     if (this.nodes.failover) await this.nodes.failover;
     if (this.closed) throw closedError();
     const endpoint = this.nodes.current;
-    const call = endpoint.channel.makeBidiStreamRequest(method.path, same, same, this.metadata.clone());
+    const call = endpoint.channel.makeBidiStreamRequest(method.path, same, same, metadataOf(bearer));
     const cancel = (): void => call.cancel();
     let stalled: FlotillaError | undefined;
     const connecting = watchConnect(endpoint, (error) => {
@@ -267,7 +275,7 @@ export class Brokers {
       const error = stalled ?? errorOf(failure as grpc.ServiceError, endpoint.address);
       const cause: unknown = signal?.aborted ? signal.reason : error;
       if (cause instanceof FlotillaError) this.failed(endpoint, cause);
-      throw error;
+      throw this.login?.failed(bearer, error, "IF_IDEMPOTENT") ?? error;
     } finally {
       clearTimeout(connecting);
       signal?.removeEventListener("abort", cancel);
@@ -281,6 +289,7 @@ export class Brokers {
     // What was sent while the locks were released.
     await Promise.all([...this.work.producers].map((producer) => producer.close()));
     this.closed = true;
+    this.login?.close();
     this.nodes.close();
     for (const outcome of outcomes) if (outcome.status === "rejected") throw outcome.reason;
   }
@@ -289,11 +298,47 @@ export class Brokers {
     if (error.retry !== "NEVER") this.nodes.fail(endpoint, !NO_ANSWER.has(error.reason));
   }
 
-  private attempt(endpoint: Endpoint, method: Method, request: Buffer, timeoutMs: number, how: Partial<Attempts>): Promise<Buffer> {
+  // One attempt.
+  private async logIn(request: object): Promise<LoginResponse> {
+    if (this.nodes.failover) await this.nodes.failover;
+    if (this.closed) throw closedError();
+    const endpoint = this.nodes.current;
+    try {
+      return await this.askNode<LoginResponse>(endpoint, "login", request, "", LOGIN_TIMEOUT_MS);
+    } catch (error) {
+      if (error instanceof FlotillaError) this.failed(endpoint, error);
+      throw error;
+    }
+  }
+
+  // The token may have expired, and then only the nodes that are probed can issue a new one.
+  private async probe<T>(endpoint: Endpoint, name: string, request: object, timeoutMs: number, signal: AbortSignal): Promise<T> {
+    try {
+      return await this.askNode<T>(endpoint, name, request, this.login?.current ?? this.apiKey, timeoutMs, signal);
+    } catch (error) {
+      if (!this.login?.jwt || (error as FlotillaError).reason !== "UNAUTHENTICATED") throw error;
+      const { token } = await this.askNode<LoginResponse>(endpoint, "login", { providerToken: this.login.jwt }, "", timeoutMs, signal);
+      return this.askNode<T>(endpoint, name, request, token, timeoutMs, signal);
+    }
+  }
+
+  private async askNode<T>(at: Endpoint, name: string, request: object, bearer: string, timeoutMs: number, signal?: AbortSignal) {
+    const method = methodNamed(name);
+    return decode<T>(method.response, await this.attempt(at, method, encode(method.request, request), bearer, timeoutMs, { signal }));
+  }
+
+  private attempt(
+    endpoint: Endpoint,
+    method: Method,
+    request: Buffer,
+    bearer: string,
+    timeoutMs: number,
+    how: Partial<Attempts>,
+  ): Promise<Buffer> {
     return new Promise((resolve, reject) => {
       const { signal, largeResponse } = how;
       const options = largeResponse ? {} : { deadline: Date.now() + Math.max(1, timeoutMs) };
-      const metadata = this.metadata.clone();
+      const metadata = metadataOf(bearer);
       const call = endpoint.channel.makeUnaryRequest(method.path, same, same, request, metadata, options, (failure, answer) => {
         signal?.removeEventListener("abort", cancel);
         clearTimeout(connecting);
@@ -335,5 +380,3 @@ function watchConnect(endpoint: Endpoint, giveUp: (error: FlotillaError) => void
 export function timedOut(what: string): FlotillaError {
   return new FlotillaError("TIMED_OUT", `${what}: no answer in time`, { retry: "IF_IDEMPOTENT" });
 }
-
-const closedError = (): FlotillaError => new FlotillaError("CLOSED", "the client was closed");

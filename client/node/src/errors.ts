@@ -23,7 +23,7 @@ const HINTS: { [reason: string]: string } = {
   NOT_INITIALIZED: "run: flotilla cluster init",
   NO_LEADER: "run: flotilla cluster health",
   TOPIC_NOT_FOUND: "create it with client.createTopic or: flotilla topic create NAME",
-  UNAUTHENTICATED: "connect with apiKey, or with cert and key",
+  UNAUTHENTICATED: "connect with apiKey, tokenFile or tokenCallback, or with cert and key",
   UNREACHABLE: "name running brokers as HOST:PORT; the port for clients is 9650",
 };
 
@@ -51,6 +51,9 @@ export class FlotillaError extends Error {
 }
 
 export const invalid = (message: string): FlotillaError => new FlotillaError("INVALID_ARGUMENT", message);
+
+/** @internal */
+export const closedError = (): FlotillaError => new FlotillaError("CLOSED", "the client was closed");
 
 /**
  * Calling a generator function runs none of its code.

@@ -29,7 +29,16 @@ const MEMBER = { group: true, start: true, instance: true, sessionMs: true, hand
 const ELECT: Names<ElectOptions> = { ttlMs: true, waitMs: true, owner: true, signal: true };
 
 const KNOWN = {
-  connect: { ca: true, cert: true, key: true, tlsName: true, apiKey: true, timeoutMs: true } satisfies Names<ConnectOptions>,
+  connect: {
+    ca: true,
+    cert: true,
+    key: true,
+    tlsName: true,
+    apiKey: true,
+    tokenFile: true,
+    tokenCallback: true,
+    timeoutMs: true,
+  } satisfies Names<ConnectOptions>,
   producer: {
     lingerMs: true,
     batchBytes: true,

@@ -41,8 +41,25 @@ __all__ = [
 
 
 def connect(addresses: str | Iterable[str] = f"127.0.0.1:{blocking.PORT}", **options: Any) -> AsyncClient:
-    """As flotilla.connect()."""
+    """As flotilla.connect(). `token_callback` may be a coroutine function, which runs in the event loop that called connect()."""
+    if options.get("token_callback") is not None:
+        options["token_callback"] = _awaiting(options["token_callback"])
     return AsyncClient(blocking.connect(addresses, **options))
+
+
+def _awaiting(callback: Callable[[], Any]) -> Callable[[], Any]:
+    """The callback for the login's thread. While that event loop does not run, a coroutine gets one of its own."""
+    loop = None
+    with contextlib.suppress(RuntimeError):
+        loop = asyncio.get_running_loop()
+
+    def call() -> Any:
+        result = callback()
+        if not inspect.iscoroutine(result):
+            return result
+        return asyncio.run_coroutine_threadsafe(result, loop).result() if loop and loop.is_running() else asyncio.run(result)
+
+    return call
 
 
 class _Stub:

@@ -19,8 +19,9 @@ from flotilla.assignment import Callback, Callbacks
 from flotilla.compacted import CompactedTopic
 from flotilla.consumer import Consumer
 from flotilla.errors import Error
+from flotilla.identity import identity_of
 from flotilla.lock import Lock
-from flotilla.process import cooperate_with_gevent, in_process, log
+from flotilla.process import cooperate_with_gevent, in_process
 from flotilla.processor import Processor
 from flotilla.producer import Producer
 from flotilla.reader import Reader
@@ -45,22 +46,27 @@ def connect(
     key: str | bytes | os.PathLike[str] | None = None,
     tls_name: str = "flotilla.internal",
     api_key: str | None = None,
+    token_file: str | os.PathLike[str] | None = None,
+    token_callback: Callable[[], str] | None = None,
     timeout: float = 30.0,
 ) -> Client:
     """A client of the cluster that has brokers at these addresses. One of them has to be up; the others are discovered.
 
-    addresses     HOST:PORT, several with commas between, or a list; the port is 9650 unless given
-    ca            turns TLS on: the CA certificate that signed the brokers' certificates, as a file or as PEM text
-    cert, key     our own certificate and its key, likewise
-    tls_name      the name in the brokers' certificates
-    api_key       sent with every call; needs `ca`. Default: the variable FLOTILLA_API_KEY. Empty: none
-    timeout       seconds for which a call is retried before it fails
+    addresses       HOST:PORT, several with commas between, or a list; the port is 9650 unless given
+    ca              turns TLS on: the CA certificate that signed the brokers' certificates, as a file or as PEM text
+    cert, key       our own certificate and its key, likewise
+    tls_name        the name in the brokers' certificates
+    api_key         sent with every call. Empty: none
+    token_file      a file with an identity provider's JWT; read for each login and renewal. Empty: none
+    token_callback  returns such a JWT; called for each login and renewal, on a thread of the client
+    timeout         seconds for which a call is retried before it fails
+
+    Give at most one of api_key, token_file and token_callback. Each needs `ca`. The default is the variable FLOTILLA_API_KEY, or else
+    FLOTILLA_TOKEN_FILE.
     """
     cooperate_with_gevent()
-    metadata = _metadata(api_key, encrypted=ca is not None)
-    if metadata and api_key is None and cert is not None:
-        log.warning("FLOTILLA_API_KEY takes precedence over the certificate; unset it, or pass the key as api_key if that is intended")
-    return Client(Transport(_addresses(addresses), _credentials(ca, cert, key), tls_name, metadata, timeout))
+    identity = identity_of(api_key, token_file, token_callback, encrypted=ca is not None, has_certificate=cert is not None)
+    return Client(Transport(_addresses(addresses), _credentials(ca, cert, key), tls_name, identity, timeout))
 
 
 def _addresses(given: str | Iterable[str]) -> list[str]:
@@ -100,18 +106,6 @@ def _credentials(*given: str | bytes | os.PathLike[str] | None) -> grpc.ChannelC
     if ca is None and cert is not None:
         raise ValueError("ca is missing: the certificate of the authority that made the brokers' certificates")
     return None if ca is None else grpc.ssl_channel_credentials(ca, key, cert)
-
-
-def _metadata(api_key: str | None, encrypted: bool) -> list[tuple[str, str]]:
-    """What every call carries."""
-    secret = (os.environ.get("FLOTILLA_API_KEY", "") if api_key is None else api_key).strip()
-    if not secret:
-        return []
-    if not encrypted:
-        raise ValueError("an API key (api_key or FLOTILLA_API_KEY) is not sent without TLS; give ca=...")
-    if not re.fullmatch(r"[!-~]+", secret):
-        raise ValueError("the API key has a space or a character that is not ASCII; copy it again")
-    return [("authorization", f"Bearer {secret}")]
 
 
 class Client:

@@ -15,7 +15,8 @@ from typing import Any, Callable
 import grpc
 
 from flotilla.errors import Error, Retry, error_of_call
-from flotilla.v1 import cluster_pb2, cluster_pb2_grpc
+from flotilla.identity import Identity, bearer
+from flotilla.v1 import cluster_pb2, cluster_pb2_grpc, security_pb2, security_pb2_grpc
 
 PROBE_S = 2.0
 REFRESH_EVERY_S = 60.0
@@ -38,6 +39,11 @@ class Connection:
     def get_metadata(self) -> Any:
         return cluster_pb2_grpc.ClusterServiceStub(self.channel).GetMetadata  # type: ignore[no-untyped-call]
 
+    def login(self, request: security_pb2.LoginRequest, timeout: float) -> security_pb2.LoginResponse:
+        stub = security_pb2_grpc.LoginServiceStub(self.channel)  # type: ignore[no-untyped-call]
+        response: security_pb2.LoginResponse = stub.Login(request, timeout=timeout)
+        return response
+
 
 def _resolve(address: str) -> list[str]:
     """The addresses of a name that has several."""
@@ -52,10 +58,10 @@ def _resolve(address: str) -> list[str]:
 class Discovery:
     """Only one thread at a time calls connect()."""
 
-    def __init__(self, bootstrap: list[str], dial: Callable[[str], Connection], metadata: list[tuple[str, str]]) -> None:
+    def __init__(self, bootstrap: list[str], dial: Callable[[str], Connection], identity: Identity) -> None:
         self._bootstrap = bootstrap
         self._dial = dial
-        self._metadata = metadata
+        self._identity = identity
         self._cluster_id = ""
         self._advertised: list[str] = []
         self._next = 0  # of the bootstrap addresses
@@ -82,7 +88,7 @@ class Discovery:
             return
         self._refresh_at = time.monotonic() + REFRESH_EVERY_S
         try:
-            self._learn(connection.get_metadata(_NODES, timeout=PROBE_S / 2, metadata=self._metadata))
+            self._learn(connection.get_metadata(_NODES, timeout=PROBE_S / 2, metadata=self._identity.current))
         except ValueError:
             pass  # the client was closed meanwhile
         except grpc.RpcError as failure:
@@ -130,12 +136,12 @@ class Discovery:
         try:
             with contextlib.suppress(RuntimeError):  # a future needs a thread, and none starts while Python ends
                 for connection in connections:
-                    call = connection.get_metadata.future(_NODES, timeout=timeout, metadata=self._metadata)
+                    call = connection.get_metadata.future(_NODES, timeout=timeout, metadata=self._identity.current)
                     calls[call] = connection
                     call.add_done_callback(finished.put)
             for _ in calls:
                 call = finished.get()
-                if self._is_usable(call, trusted[calls[call].address]):
+                if self._is_usable(calls[call], call, trusted[calls[call].address]):
                     connections.remove(calls[call])
                     return calls[call]
             return None
@@ -143,7 +149,15 @@ class Discovery:
             for connection in connections:
                 connection.channel.close()
 
-    def _is_usable(self, call: Any, trusted: bool) -> bool:
-        if call.exception() is not None:
-            return trusted and error_of_call(call).retry is Retry.NEVER  # a refusal is a sign of life
-        return trusted or call.result().cluster_id == self._cluster_id
+    def _is_usable(self, connection: Connection, call: Any, trusted: bool) -> bool:
+        if call.exception() is None:
+            return trusted or call.result().cluster_id == self._cluster_id
+        error = error_of_call(call)
+        if trusted or error.reason != "UNAUTHENTICATED" or not self._identity.jwt:
+            return trusted and error.retry is Retry.NEVER  # a refusal is a sign of life
+        # The token has expired, and only the nodes that are probed can issue a new one.
+        try:
+            token = connection.login(security_pb2.LoginRequest(provider_token=self._identity.jwt), PROBE_S).token
+            return bool(connection.get_metadata(_NODES, timeout=PROBE_S, metadata=bearer(token)).cluster_id == self._cluster_id)
+        except grpc.RpcError:
+            return False

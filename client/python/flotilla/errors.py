@@ -30,7 +30,7 @@ _HINTS = {
     "COORDINATORS_MISSING": "flotilla cluster upgrade",
     "NOT_INITIALIZED": "flotilla cluster init",
     "NO_LEADER": "flotilla cluster health tells which nodes are missing",
-    "UNAUTHENTICATED": "connect with api_key=..., or with cert=... and key=...",
+    "UNAUTHENTICATED": "connect with api_key=..., token_file=... or token_callback=..., or with cert=... and key=...",
     "RECORD_TOO_LARGE": "the topic's record_bytes_max is the limit",
 }
 

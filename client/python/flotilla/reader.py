@@ -38,10 +38,11 @@ class _Subscription:
         self._events: queue.Queue[consume_pb2.SubscribeResponse | Error] = queue.Queue(READ_AHEAD)
         self._heard_at = time.monotonic()
         self._closed = False
+        self._metadata = transport.identity.metadata(WAIT_S)
         with in_flight:
             self._connection = transport.acquire(WAIT_S)
             stub = consume_pb2_grpc.ConsumeServiceStub(self._connection.channel)  # type: ignore[no-untyped-call]
-            self._call = stub.Subscribe(request, metadata=transport.metadata)
+            self._call = stub.Subscribe(request, metadata=self._metadata)
         self._thread = threading.Thread(target=self._read, name="flotilla reader", daemon=True)
         self._thread.start()
 
@@ -85,7 +86,7 @@ class _Subscription:
                 self._events.put(event)
                 self._heard_at = time.monotonic()
         except grpc.RpcError as failure:
-            end = error_of_call(failure, self._connection.address)
+            end = self._transport.identity.failed(self._metadata, error_of_call(failure, self._connection.address), Retry.SAFE)
         self._events.put(end)
 
 

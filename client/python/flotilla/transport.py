@@ -16,6 +16,7 @@ from google.protobuf.message import Message
 from flotilla.backoff import ATTEMPT_S, Backoff
 from flotilla.discovery import Connection, Discovery
 from flotilla.errors import Error, Retry, error_of_call
+from flotilla.identity import Identity, Metadata
 from flotilla.process import in_flight, in_process, inherited
 from flotilla.v1 import (
     cluster_pb2,
@@ -27,6 +28,7 @@ from flotilla.v1 import (
     produce_pb2,
     produce_pb2_grpc,
     queue_pb2_grpc,
+    security_pb2,
     transaction_pb2_grpc,
 )
 
@@ -60,13 +62,13 @@ class Transport:
         addresses: list[str],
         credentials: grpc.ChannelCredentials | None,
         tls_name: str,
-        metadata: list[tuple[str, str]],
+        identity: Identity,
         timeout: float,
     ) -> None:
-        self.metadata = metadata
+        self.identity = identity
         self.timeout = timeout
         self._dial = functools.partial(_dial, credentials, tls_name)
-        self.discovery = Discovery(addresses, self._dial, metadata)
+        self.discovery = Discovery(addresses, self._dial, identity)
         self._closed = False
         self._current: Connection | None = None
         self._for_streams: Connection | None = None
@@ -84,6 +86,7 @@ class Transport:
         return kind(_Channel(self))
 
     def close(self) -> None:
+        self.identity.close()
         with self._lock:
             self._closed = True
             connections = [self._current, self._for_streams]
@@ -95,6 +98,7 @@ class Transport:
         self._connecting = threading.RLock()
         inherited.extend(filter(None, [self._current, self._for_streams]))
         self._current = self._for_streams = None
+        self.identity.start(self._login)
 
     def acquire(self, timeout: float) -> Connection:
         """The connection in use, until release()."""
@@ -122,15 +126,17 @@ class Transport:
 
     def call(self, method: tuple[str, Any, Any], request: Any, timeout: float) -> Any:
         """One attempt of a unary call."""
-        error = None
+        deadline = time.monotonic() + timeout
+        metadata, error = self.identity.metadata(timeout), None
+        timeout = max(0.01, deadline - time.monotonic())
         with in_flight:
             connection = self.acquire(timeout)
             try:
-                answer = connection.channel.unary_unary(*method)(request, timeout=timeout, metadata=self.metadata)
+                answer = connection.channel.unary_unary(*method)(request, timeout=timeout, metadata=metadata)
                 self.discovery.succeeded(connection)
                 return answer
             except grpc.RpcError as failure:
-                error = error_of_call(failure, connection.address)
+                error = self.identity.failed(metadata, error_of_call(failure, connection.address), Retry.SAFE)
             finally:
                 self.release(connection, error)
         try:
@@ -159,26 +165,28 @@ class Transport:
         self, requests: Iterator[produce_pb2.ProduceStreamRequest], timeout: float
     ) -> Iterator[Iterator[produce_pb2.ProduceStreamResponse]]:
         """The answers of a short ProduceStream. A fork waits for its end."""
+        metadata = self.identity.metadata(timeout)
         with in_flight:
             connection, error = self.acquire(timeout), None
             try:
                 stub = produce_pb2_grpc.ProduceServiceStub(connection.channel)  # type: ignore[no-untyped-call]
-                answers = stub.ProduceStream(requests, timeout=timeout, metadata=self.metadata)
+                answers = stub.ProduceStream(requests, timeout=timeout, metadata=metadata)
                 try:
                     yield answers
                 finally:
                     answers.cancel()
                 self.discovery.succeeded(connection)
             except grpc.RpcError as failure:
-                error = error_of_call(failure, connection.address)
+                error = self.identity.failed(metadata, error_of_call(failure, connection.address), Retry.IF_IDEMPOTENT)
                 raise error from None
             finally:
                 self.release(connection, error)
 
-    def open_stream(self, start: Callable[[grpc.Channel], Any]) -> Any:
+    def open_stream(self, start: Callable[[grpc.Channel, Metadata], Any]) -> Any:
         """Starts a stream of a generated stub, at a node that has just answered if there is one."""
         with contextlib.suppress(Error):  # the stream itself reports that, as gRPC does
             self.cluster.GetServerInfo(cluster_pb2.GetServerInfoRequest(), timeout=min(self.timeout, 3 * ATTEMPT_S))
+        metadata = self.identity.metadata(ATTEMPT_S)
         current = self.acquire(ATTEMPT_S)
         self.release(current)
         with self._lock:
@@ -192,11 +200,23 @@ class Transport:
             connection.calls += 1
         call = None
         try:
-            call = start(connection.channel)
+            call = start(connection.channel, metadata)
             return call
         finally:
             if not isinstance(call, grpc.Call) or not call.add_callback(lambda: self._stream_ended(connection)):
                 self._stream_ended(connection)
+
+    def _login(self, request: security_pb2.LoginRequest) -> security_pb2.LoginResponse:
+        """One attempt."""
+        with in_flight:
+            connection, error = self.acquire(ATTEMPT_S), None
+            try:
+                return connection.login(request, ATTEMPT_S)
+            except grpc.RpcError as failure:
+                error = error_of_call(failure, connection.address)
+                raise error from None
+            finally:
+                self.release(connection, error)
 
     def _stream_ended(self, connection: Connection) -> None:
         """On gRPC's thread, which must not close the channel: that happens when the last reference is dropped."""
@@ -264,9 +284,8 @@ class _Channel:
         """Streams."""
 
         def open_stream(method: Any, more: Any, *request: Any, metadata: Any = None, **options: Any) -> Any:
-            metadata = [*self._transport.metadata, *(metadata or ())]
             return self._transport.open_stream(
-                lambda channel: getattr(channel, kind)(*method, **more)(*request, metadata=metadata, **options)
+                lambda channel, own: getattr(channel, kind)(*method, **more)(*request, metadata=[*own, *(metadata or ())], **options)
             )
 
         return lambda *method, **more: functools.partial(open_stream, method, more)

@@ -8,6 +8,7 @@
 #include <cstdio>
 #include <cstdlib>
 #include <deque>
+#include <fstream>
 #include <functional>
 #include <iostream>
 #include <iterator>
@@ -446,13 +447,37 @@ void CallMethods(Client& client) {
   }
 }
 
+std::string Variable(const char* name) {
+  const char* value = std::getenv(name);
+  return value == nullptr ? "" : value;
+}
+
+Result<std::string> ReadToken(const std::string& path) {
+  std::string token;
+  if (std::ifstream(path) >> token) return token;
+  return Error(ErrorCode::kUnauthenticated, "UNAUTHENTICATED", Retry::kNever, "no token in " + path);
+}
+
+ClientOptions OptionsOf(const std::string& addresses) {
+  ClientOptions options;
+  options.brokers = {addresses};
+  options.tls.ca_file = Variable("FLOTILLA_CA");
+  options.tls.cert_file = Variable("FLOTILLA_CERT");
+  options.tls.key_file = Variable("FLOTILLA_KEY");
+  options.api_key = Variable("DRIVER_API_KEY");
+  options.token_file = Variable("DRIVER_TOKEN_FILE");
+  if (const std::string path = Variable("DRIVER_TOKEN_CALLBACK"); !path.empty()) {
+    options.token_callback = [path] { return ReadToken(path); };
+  }
+  return options;
+}
+
 int Run(Words words) {
   if (words.size() < 3) return 2;
   words.resize(6);
   const std::string& command = words[0];
   const std::string& topic = words[2];
-  ClientOptions options;
-  options.brokers = {words[1]};
+  const ClientOptions options = OptionsOf(words[1]);
   Client client(options);
   if (command == "produce") Produce(client, topic);
   else if (command == "consume") Consume(client, topic, words[3]);

@@ -1,5 +1,6 @@
 // The driver for Node. ../README.md has its commands.
 import { randomBytes } from "node:crypto";
+import { readFile } from "node:fs/promises";
 import { createInterface } from "node:readline";
 import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 import { context } from "@opentelemetry/api";
@@ -8,7 +9,9 @@ import { connect, delay, inTrace, RejectError, RetryAfterError } from "flotilla-
 
 const [command, addresses, topic, ...rest] = process.argv.slice(2);
 const { FLOTILLA_CA: ca, FLOTILLA_CERT: cert, FLOTILLA_KEY: key, DRIVER_API_KEY: apiKey } = process.env;
-const client = connect(addresses, { ca, cert, key, apiKey });
+const { DRIVER_TOKEN_FILE: tokenFile, DRIVER_TOKEN_CALLBACK: callbackFile } = process.env;
+const tokenCallback = callbackFile && (() => readFile(callbackFile, "utf8"));
+const client = connect(addresses, { ca, cert, key, apiKey, tokenFile, tokenCallback });
 
 const input = createInterface({ input: process.stdin })[Symbol.asyncIterator]();
 const say = (line) => process.stdout.write(`${line}\n`);

@@ -77,6 +77,13 @@ async def relay(client, topic):
             await producer.send(record.value)
 
 
+async def call(client, _topic):
+    while line := await hear():
+        path, request, _ = line.split(" ", 2)
+        name = path.rpartition("/")[2]
+        await tell(getattr(client.admin, name)(getattr(admin_pb2, f"{name}Request").FromString(bytes.fromhex(request))))
+
+
 async def write_under(client, topic, wanted):
     async with wanted as held, client.producer(topic, fence=held) as producer:
         say(held.token)
@@ -252,7 +259,13 @@ async def delay(client, topic, value, delay_ms):
 
 
 async def main(command, addresses, *arguments):
-    async with flotilla.aio.connect(addresses, **OPTIONS) as client:
+    async def fetch_token():
+        assert asyncio.get_running_loop() is loop
+        return OPTIONS["token_callback"]()
+
+    loop = asyncio.get_running_loop()
+    options = {**OPTIONS, "token_callback": fetch_token if "token_callback" in OPTIONS else None}
+    async with flotilla.aio.connect(addresses, **options) as client:
         await globals()[command](client, *arguments)
 
 

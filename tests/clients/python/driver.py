@@ -18,6 +18,9 @@ from google.protobuf import descriptor_pool
 
 VARIABLES = {"ca": "FLOTILLA_CA", "cert": "FLOTILLA_CERT", "key": "FLOTILLA_KEY", "api_key": "DRIVER_API_KEY"}
 OPTIONS = {option: os.environ.get(variable) for option, variable in VARIABLES.items()}
+OPTIONS["token_file"] = os.environ.get("DRIVER_TOKEN_FILE")
+if "DRIVER_TOKEN_CALLBACK" in os.environ:
+    OPTIONS["token_callback"] = pathlib.Path(os.environ["DRIVER_TOKEN_CALLBACK"]).read_text
 CODECS = {"none": "none", "any": "zstd"}
 
 
@@ -121,7 +124,6 @@ def unary_call(client, line):
 
 
 def call(client, _topic):
-    importlib.import_module("flotilla.v1.security_pb2")
     for line in sys.stdin:
         method, request = unary_call(client, line)
         tell(lambda: method(request))

@@ -33,8 +33,15 @@ var (
 )
 
 func main() {
-	client = must(flotilla.Connect(os.Args[2], &flotilla.Options{CA: os.Getenv("FLOTILLA_CA"),
-		Cert: os.Getenv("FLOTILLA_CERT"), Key: os.Getenv("FLOTILLA_KEY"), APIKey: os.Getenv("DRIVER_API_KEY")}))
+	options := &flotilla.Options{CA: os.Getenv("FLOTILLA_CA"), Cert: os.Getenv("FLOTILLA_CERT"), Key: os.Getenv("FLOTILLA_KEY"),
+		APIKey: os.Getenv("DRIVER_API_KEY"), TokenFile: os.Getenv("DRIVER_TOKEN_FILE")}
+	if path := os.Getenv("DRIVER_TOKEN_CALLBACK"); path != "" {
+		options.TokenCallback = func(context.Context) (string, error) {
+			text, err := os.ReadFile(path)
+			return string(text), err
+		}
+	}
+	client = must(flotilla.Connect(os.Args[2], options))
 	defer client.Close()
 	topic, arguments = os.Args[3], os.Args[4:]
 	map[string]func(){"produce": produce, "consume": consume, "send": send, "create": create, "pour": pour,

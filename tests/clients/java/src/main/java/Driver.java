@@ -16,6 +16,8 @@ import io.grpc.CallOptions;
 import io.grpc.MethodDescriptor;
 import io.grpc.stub.ClientCalls;
 import java.io.ByteArrayInputStream;
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.HexFormat;
@@ -39,6 +41,12 @@ public record Driver(Flotilla client, String topic, List<String> arguments) {
     }
     if (System.getenv("DRIVER_API_KEY") != null) {
       options.apiKey(System.getenv("DRIVER_API_KEY"));
+    }
+    if (System.getenv("DRIVER_TOKEN_FILE") != null) {
+      options.tokenFile(System.getenv("DRIVER_TOKEN_FILE"));
+    }
+    if (System.getenv("DRIVER_TOKEN_CALLBACK") != null) {
+      options.tokenCallback(() -> Files.readString(Path.of(System.getenv("DRIVER_TOKEN_CALLBACK"))));
     }
     var driver = new Driver(Flotilla.connect(words[1], options), words[2], List.of(words).subList(3, words.length));
     switch (words[0]) {

@@ -1,5 +1,8 @@
 package flotilla.client;
 
+import flotilla.v1.LoginRequest;
+import flotilla.v1.LoginResponse;
+import flotilla.v1.LoginServiceGrpc;
 import flotilla.v1.Retry;
 import io.grpc.CallOptions;
 import io.grpc.Context;
@@ -12,6 +15,7 @@ import io.grpc.NameResolverRegistry;
 import io.grpc.Status;
 import io.grpc.StatusRuntimeException;
 import io.grpc.stub.ClientCalls;
+import io.grpc.stub.MetadataUtils;
 import java.time.Duration;
 import java.util.Arrays;
 import java.util.List;
@@ -36,6 +40,8 @@ final class Brokers {
   static final System.Logger LOG = System.getLogger("flotilla");
 
   private static final int PORT = 9650;
+  /** Shorter than the attempts of the calls that wait for it. */
+  private static final Duration LOGIN_ATTEMPT = Duration.ofSeconds(5);
   private static final Pattern ADDRESS = Pattern.compile("(\\[[\\p{XDigit}:.]+]|[\\w.-]+)(?::(\\d{1,5}))?");
 
   final Duration timeout;
@@ -46,6 +52,8 @@ final class Brokers {
   final Set<HeldLock> locks = ConcurrentHashMap.newKeySet();
   private final Endpoints endpoints;
   private final Discovery discovery;
+  /** Null without a JWT. */
+  private final Login login;
 
   /**
    * How long to try a call. {@code repeatable}: the call is idempotent. {@code large}: the response may be large,
@@ -69,8 +77,12 @@ final class Brokers {
     restoreProviders();
     timeout = options.timeout;
     List<String> bootstrap = parseAddresses(addresses);
-    endpoints = new Endpoints(bootstrap, options);
+    ConnectOptions.Credential credential = options.credential();
+    login = credential.jwt() == null ? null : new Login(credential.jwt(), this::logIn);
+    endpoints = new Endpoints(bootstrap, options, login == null
+        ? MetadataUtils.newAttachHeadersInterceptor(TokenInterceptor.bearer(credential.apiKey())) : new TokenInterceptor(login));
     discovery = new Discovery(bootstrap, endpoints);
+    discovery.start(); // its probes log in, which needs all fields
   }
 
   /** Where the next call goes. Throws CLOSED. */
@@ -123,7 +135,7 @@ final class Brokers {
   /** One attempt without a deadline, which a slow link would miss. It times out when the node has been silent. */
   static <Q, A> A download(Endpoint endpoint, MethodDescriptor<Q, A> method, Q request, long silenceNanos) {
     long start = System.nanoTime();
-    Future<A> response = endpoint.start(method, request, null);
+    Future<A> response = endpoint.start(method, request, endpoint.tracked);
     try {
       while (true) {
         try {
@@ -149,6 +161,9 @@ final class Brokers {
   }
 
   void close() {
+    if (login != null) {
+      login.close();
+    }
     endpoints.close();
     discovery.close();
   }
@@ -176,6 +191,20 @@ final class Brokers {
     Thread thread = new Thread(work, "flotilla " + name);
     thread.setDaemon(true);
     return thread;
+  }
+
+  /** One attempt. */
+  private LoginResponse logIn(LoginRequest request) {
+    Endpoint endpoint = endpoint();
+    try {
+      return ClientCalls.blockingUnaryCall(
+          endpoint.channel, LoginServiceGrpc.getLoginMethod(), CallOptions.DEFAULT.withDeadline(after(LOGIN_ATTEMPT)), request);
+    } catch (StatusRuntimeException failure) {
+      if (FlotillaException.from(failure).isTransient()) {
+        failOverFrom(endpoint);
+      }
+      throw failure;
+    }
   }
 
   private static List<String> parseAddresses(String given) {

@@ -2,7 +2,6 @@ package flotilla.client;
 
 import io.grpc.ChannelCredentials;
 import io.grpc.InsecureChannelCredentials;
-import io.grpc.Metadata;
 import io.grpc.TlsChannelCredentials;
 import java.io.ByteArrayInputStream;
 import java.io.IOException;
@@ -12,6 +11,7 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.Objects;
+import java.util.concurrent.Callable;
 
 /** Options of {@link Flotilla#connect}. The defaults suit a cluster without TLS. */
 public final class ConnectOptions {
@@ -22,8 +22,13 @@ public final class ConnectOptions {
   Duration timeout = Duration.ofSeconds(30);
   private String cert;
   private String key;
-  private String apiKey = System.getenv("FLOTILLA_API_KEY");
-  private boolean apiKeyGiven;
+  // Null: not given.
+  private String apiKey;
+  private String tokenFile;
+  private Callable<String> tokenCallback;
+
+  /** {@code apiKey} may be empty, and {@code jwt} may be null. At most one is set. */
+  record Credential(String apiKey, JwtSource jwt) {}
 
   /** Turns TLS on: the certificate of the authority that signed the brokers', as a file's name or as PEM text. */
   public ConnectOptions ca(String fileOrPem) {
@@ -44,10 +49,24 @@ public final class ConnectOptions {
     return this;
   }
 
-  /** Sent with every call; needs TLS. Default: the variable FLOTILLA_API_KEY. Empty: none. */
+  /**
+   * Sent with every call. Empty: none. Set at most one of apiKey, tokenFile and tokenCallback. Each needs TLS. The
+   * default is the variable FLOTILLA_API_KEY, or else FLOTILLA_TOKEN_FILE.
+   */
   public ConnectOptions apiKey(String secret) {
-    apiKey = secret;
-    apiKeyGiven = true;
+    apiKey = Objects.requireNonNullElse(secret, "");
+    return this;
+  }
+
+  /** The name of a file with an identity provider's JWT. It is read for each login and renewal. Empty: none. */
+  public ConnectOptions tokenFile(String file) {
+    tokenFile = Objects.requireNonNullElse(file, "");
+    return this;
+  }
+
+  /** Returns an identity provider's JWT. It is called for each login and renewal, on a thread of the client. */
+  public ConnectOptions tokenCallback(Callable<String> callback) {
+    tokenCallback = callback;
     return this;
   }
 
@@ -72,26 +91,43 @@ public final class ConnectOptions {
     }
   }
 
-  /** What every call carries. */
-  Metadata headers() {
-    Metadata headers = new Metadata();
-    String secret = apiKey == null ? "" : apiKey.strip();
-    if (secret.isEmpty()) {
-      return headers;
+  /** From the options, or else from the environment. */
+  Credential credential() {
+    String secret = Objects.requireNonNullElse(apiKey, "").strip();
+    String file = Objects.requireNonNullElse(tokenFile, "");
+    String variable = null;
+    if (apiKey == null && tokenFile == null && tokenCallback == null) {
+      secret = System.getenv().getOrDefault("FLOTILLA_API_KEY", "").strip();
+      variable = secret.isEmpty() ? "FLOTILLA_TOKEN_FILE" : "FLOTILLA_API_KEY";
+      file = secret.isEmpty() ? System.getenv().getOrDefault(variable, "") : "";
+    }
+    int given = (secret.isEmpty() ? 0 : 1) + (file.isEmpty() ? 0 : 1) + (tokenCallback == null ? 0 : 1);
+    if (given == 0) {
+      return new Credential("", null);
+    }
+    if (given > 1) {
+      throw new IllegalArgumentException("give only one of apiKey, tokenFile and tokenCallback");
     }
     if (ca == null) {
-      throw new IllegalArgumentException(
-          "an API key (apiKey or FLOTILLA_API_KEY) is not sent without TLS; set ConnectOptions.ca");
+      String what = secret.isEmpty()
+          ? "a token (tokenFile, tokenCallback or FLOTILLA_TOKEN_FILE)" : "an API key (apiKey or FLOTILLA_API_KEY)";
+      throw new IllegalArgumentException(what + " is not sent without TLS; set ConnectOptions.ca");
     }
-    if (!secret.matches("[!-~]+")) {
+    if (!secret.matches("[!-~]*")) {
       throw new IllegalArgumentException("the API key has a space or a character that is not ASCII; copy it again");
     }
-    if (!apiKeyGiven && cert != null) {
-      Brokers.LOG.log(System.Logger.Level.WARNING,
-          "FLOTILLA_API_KEY takes precedence over the certificate; unset it, or pass the key as apiKey if that is intended");
+    if (file.matches("(?s)\\s*eyJ[\\w-]+\\.[\\w-]+\\..*")) { // errors name the file
+      throw new IllegalArgumentException("tokenFile or FLOTILLA_TOKEN_FILE is a JWT; give the path of a file that contains it");
     }
-    headers.put(Metadata.Key.of("authorization", Metadata.ASCII_STRING_MARSHALLER), "Bearer " + secret);
-    return headers;
+    if (variable != null && cert != null) {
+      Brokers.LOG.log(System.Logger.Level.WARNING,
+          "{0} takes precedence over the certificate; unset it, or pass {1} if that is intended",
+          variable, secret.isEmpty() ? "the path as tokenFile" : "the key as apiKey");
+    }
+    if (tokenCallback != null) {
+      return new Credential("", JwtSource.ofCallback(tokenCallback));
+    }
+    return new Credential(secret, file.isEmpty() ? null : JwtSource.ofFile(Path.of(file)));
   }
 
   private static InputStream pem(String given) throws IOException {

@@ -57,6 +57,9 @@ final class Discovery {
   Discovery(List<String> bootstrapAddresses, Endpoints endpoints) {
     this.bootstrapAddresses = bootstrapAddresses;
     this.endpoints = endpoints;
+  }
+
+  void start() {
     thread.start();
   }
 
@@ -134,7 +137,8 @@ final class Discovery {
 
   private void probe(Endpoint endpoint, Set<Endpoint> probed) {
     if (probed.add(endpoint)) {
-      endpoint.start(ClusterServiceGrpc.getGetMetadataMethod(), PROBE, Brokers.after(PROBE_TIMEOUT))
+      var options = endpoint.tracked.withDeadline(Brokers.after(PROBE_TIMEOUT)).withOption(TokenInterceptor.PROBE, true);
+      endpoint.start(ClusterServiceGrpc.getGetMetadataMethod(), PROBE, options)
           .whenComplete((metadata, failure) -> replies.add(new Reply(endpoint, metadata, failure)));
     }
   }

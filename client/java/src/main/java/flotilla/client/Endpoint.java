@@ -3,14 +3,13 @@ package flotilla.client;
 import io.grpc.CallOptions;
 import io.grpc.ChannelCredentials;
 import io.grpc.ClientCall;
+import io.grpc.ClientInterceptor;
 import io.grpc.ClientStreamTracer;
-import io.grpc.Deadline;
 import io.grpc.Grpc;
 import io.grpc.ManagedChannel;
 import io.grpc.Metadata;
 import io.grpc.MethodDescriptor;
 import io.grpc.Status;
-import io.grpc.stub.MetadataUtils;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
 
@@ -27,7 +26,7 @@ final class Endpoint {
   private volatile long downloadedAt = failedAt;
 
   /** Does not connect yet. TLS is verified against {@code authority}. */
-  Endpoint(String address, String authority, ChannelCredentials credentials, Metadata headers) {
+  Endpoint(String address, String authority, ChannelCredentials credentials, ClientInterceptor bearer) {
     String target = "dns:///" + address.replace("%", "%25").replace("[", "%5B").replace("]", "%5D");
     channel = Grpc.newChannelBuilder(target, credentials)
         .keepAliveTime(10, TimeUnit.SECONDS) // brokers allow no more pings than this
@@ -36,14 +35,14 @@ final class Endpoint {
         .disableRetry() // only this package knows which calls are safe to retry
         .disableServiceConfigLookUp()
         .proxyDetector(server -> null)
-        .intercept(MetadataUtils.newAttachHeadersInterceptor(headers))
+        .intercept(bearer)
         .overrideAuthority(authority)
         .build();
   }
 
-  /** Starts one unary call. The deadline may be null. Cancelling the future cancels the call. */
-  <Q, A> CompletableFuture<A> start(MethodDescriptor<Q, A> method, Q request, Deadline deadline) {
-    ClientCall<Q, A> call = channel.newCall(method, tracked.withDeadline(deadline));
+  /** Starts one unary call. The options derive from {@link #tracked}. Cancelling the future cancels the call. */
+  <Q, A> CompletableFuture<A> start(MethodDescriptor<Q, A> method, Q request, CallOptions options) {
+    ClientCall<Q, A> call = channel.newCall(method, options);
     Response<A> response = new Response<>();
     call.start(response, new Metadata());
     call.request(1);

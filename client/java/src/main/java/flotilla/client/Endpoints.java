@@ -1,7 +1,7 @@
 package flotilla.client;
 
 import io.grpc.ChannelCredentials;
-import io.grpc.Metadata;
+import io.grpc.ClientInterceptor;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collection;
@@ -15,7 +15,7 @@ final class Endpoints {
   private static final long PENALTY_NANOS = Duration.ofSeconds(30).toNanos();
 
   private final ChannelCredentials credentials;
-  private final Metadata headers;
+  private final ClientInterceptor bearer;
   private final String tlsName;
   private final Map<String, Endpoint> byAddress = new HashMap<>();
   /** Shut down, but perhaps still with calls in flight. */
@@ -24,9 +24,9 @@ final class Endpoints {
   private volatile Endpoint inUse;
   private volatile boolean closed;
 
-  Endpoints(List<String> bootstrap, ConnectOptions options) {
+  Endpoints(List<String> bootstrap, ConnectOptions options, ClientInterceptor bearer) {
     credentials = options.credentials();
-    headers = options.headers();
+    this.bearer = bearer;
     tlsName = options.ca == null ? null : options.tlsName;
     publish(bootstrap.stream().map(address -> open(address, address)).toList());
   }
@@ -41,7 +41,7 @@ final class Endpoints {
   synchronized Endpoint open(String address, String name) {
     checkOpen();
     String authority = tlsName == null ? name : tlsName;
-    return byAddress.computeIfAbsent(address, key -> new Endpoint(key, authority, credentials, headers));
+    return byAddress.computeIfAbsent(address, key -> new Endpoint(key, authority, credentials, bearer));
   }
 
   synchronized void publish(List<Endpoint> endpoints) {

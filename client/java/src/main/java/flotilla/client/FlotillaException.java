@@ -21,7 +21,7 @@ public final class FlotillaException extends RuntimeException {
       "COORDINATORS_MISSING", "flotilla cluster upgrade",
       "NOT_INITIALIZED", "flotilla cluster init",
       "NO_LEADER", "flotilla cluster health tells which nodes are missing",
-      "UNAUTHENTICATED", "connect with ConnectOptions.apiKey or ConnectOptions.certificate",
+      "UNAUTHENTICATED", "connect with ConnectOptions.apiKey, tokenFile, tokenCallback or certificate",
       "RECORD_TOO_LARGE", "the topic's record_bytes_max is the limit");
 
   private final String reason;

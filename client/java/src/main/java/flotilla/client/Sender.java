@@ -210,8 +210,8 @@ final class Sender implements Runnable {
   private boolean renewEpoch() {
     if (init == null) {
       Endpoint endpoint = brokers.endpoint();
-      init = new Init(endpoint,
-          endpoint.start(ProduceServiceGrpc.getInitProducerMethod(), initRequest(), Brokers.after(Brokers.ATTEMPT)));
+      var options = endpoint.tracked.withDeadline(Brokers.after(Brokers.ATTEMPT));
+      init = new Init(endpoint, endpoint.start(ProduceServiceGrpc.getInitProducerMethod(), initRequest(), options));
       init.response.whenComplete((response, failure) -> wake());
     }
     if (!init.response.isDone()) {
