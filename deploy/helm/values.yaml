@@ -67,6 +67,26 @@ tls:
     gateway: ""
     gateway-user: ""
     admin: ""
+  # Existing namespaces that get the CA certificate, as ca.crt in the ConfigMap flotilla-NAMESPACE-ca. NAMESPACE is the release's.
+  caNamespaces: []
+
+# By name. The init Job adds and updates these. It deletes those that you remove, with their users and those users' grants.
+identityProviders: {}
+#  k8s: # service account tokens of this Kubernetes cluster
+#    inCluster: true
+#    audience: flotilla
+#    roles: [{group: shop, role: producers}] # the group is the pod's namespace
+#  corp: # an OpenID Connect provider
+#    issuer: https://login.example.org
+#    audience: flotilla
+#    roles: [{group: Data Platform, role: readers}] # the group "*" matches all users
+#    # Optional:
+#    nameClaim: sub
+#    groupsClaim: groups
+#    clientId: "" # the public client with which the console and the CLI sign people in
+#    scope: "" # needs clientId; default: openid profile email
+#    caCertificates: "" # PEM, to verify the provider's TLS certificate; default: the public CAs
+#    keys: "" # a JSON Web Key Set of public keys, as text; default: the nodes fetch it from the issuer
 
 monitoring: # needs the Prometheus Operator
   enabled: false

@@ -34,9 +34,9 @@ class S3Server(http.server.ThreadingHTTPServer):
     """`fault(method, path)` returns None, (status, code), "drop" to close the connection, "stall" never to respond, or "wrong" to
     change a byte of an object that is read."""
 
-    def __init__(self):
-        super().__init__(("127.0.0.1", 0), _Handler)
-        self.url = f"http://127.0.0.1:{self.server_port}"
+    def __init__(self, host="127.0.0.1"):
+        super().__init__((host, 0), _Handler)
+        self.url = f"http://{host}:{self.server_port}"
         self.objects = {}
         self.fault = lambda method, path: None
         self.continued_listings = 0

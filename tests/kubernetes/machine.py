@@ -169,7 +169,8 @@ class Machine:
         self._start("kube-apiserver", "--etcd-servers=http://127.0.0.1:2379", f"--advertise-address={ADDRESS}", "--secure-port=443",
                     f"--tls-cert-file={certificate}", f"--tls-private-key-file={key}", "--authorization-mode=RBAC",
                     f"--token-auth-file={self._write('tokens.csv', f'{self._token},root,1,system:masters')}",
-                    f"--service-account-key-file={key}", f"--service-account-signing-key-file={key}", "--service-account-issuer=test",
+                    f"--service-account-key-file={key}", f"--service-account-signing-key-file={key}",
+                    "--service-account-issuer=https://kubernetes.default.svc.cluster.local",
                     "--service-cluster-ip-range=10.96.0.0/24", "--kubelet-preferred-address-types=InternalIP")
         wait_until("the API server is ready", lambda: kubectl("get", "--raw", "/readyz"))
         common = (f"--kubeconfig={config}", "--leader-elect=false", "--secure-port=0")

@@ -4,21 +4,26 @@ import datetime
 import json
 import os
 import pathlib
+import re
 import shutil
 import signal
 import ssl
 import sys
 import tempfile
+import textwrap
 import time
 import unittest
 import urllib.request
 
-from machine import ZONE, Machine, kubectl, missing_tools, run, run_in_namespaces, wait_until
+from machine import ADDRESS, ZONE, Machine, kubectl, missing_tools, run, run_in_namespaces, wait_until
 
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 try:
     import confluent_kafka
+    import s3_server
     from cryptography import x509
     from cryptography.hazmat.primitives import hashes, serialization
+    from mock_provider import AUDIENCE, MockProvider
     from release import CHART, SMALL, TOPIC, Load, Release
 except ImportError as missing:
     print(f"skipped: {missing}")
@@ -45,6 +50,21 @@ def pid_of(pod):
     wanted = f"FLOTILLA_NODE__NAME={pod}\0".encode()
     (pid,) = [pid for pid in run("pgrep", "-x", "flotillad").split() if wanted in pathlib.Path(f"/proc/{pid}/environ").read_bytes()]
     return int(pid)
+
+
+def run_example_pod(namespace, account, audience="flotilla"):
+    """Runs the manual's pod, which produces "hello" to the topic `logins`. Returns "exit code N: LOG"."""
+    manual = (CHART.parent / "docs/kubernetes.md").read_text()
+    pod = textwrap.dedent(re.search(r"    apiVersion: v1\n    kind: Pod\n(.+\n)+", manual)[0])
+    for old, new in {"default": "east", "registry.example.org/": "", "orders": "logins", "namespace: shop": f"namespace: {namespace}",
+                     "audience: flotilla": f"audience: {audience}", "spec:": f"spec:\n  serviceAccountName: {account}"}.items():
+        pod = pod.replace(old, new)
+    kubectl("create", "-f", "-", stdin=pod)
+    code = wait_until("the pod has ended", lambda: kubectl("-n", namespace, "get", "pod/checkout",
+                                                           "-o=jsonpath={.status.containerStatuses[0].state.terminated.exitCode}"))
+    log = kubectl("-n", namespace, "logs", "checkout")
+    kubectl("-n", namespace, "delete", "pod/checkout")
+    return f"exit code {code}: {log}"
 
 
 class ChartTest(unittest.TestCase):
@@ -87,6 +107,70 @@ class ChartTest(unittest.TestCase):
         self.assertIn("the cluster is set up", logs)
         self.assertNotRegex(logs, "flk_|PRIVATE KEY|LS0tLS1CRUdJTi|Bearer")
 
+    def upgrade_providers(self, *arguments, **providers):
+        self.release.upgrade(f"--set-json={json.dumps({'identityProviders': providers})}", *arguments)
+
+    def providers(self):
+        return {one["name"]: one for one in self.release.ask("auth", "provider", "list").get("providers", [])}
+
+    def test_a_pod_logs_in_with_its_service_account_token(self):
+        for namespace in ("shop", "other"):
+            kubectl("create", "namespace", namespace)
+            kubectl("-n", namespace, "create", "serviceaccount", "app")
+        self.release.flotilla("topic", "create", "logins")
+        self.release.flotilla("acl", "grant", "role:producers", "write", "topic:logins")
+        k8s = {"inCluster": True, "audience": "flotilla", "roles": [{"group": "shop", "role": "producers"}]}
+        self.upgrade_providers("--set=tls.caNamespaces={shop,other}", k8s=k8s)
+        self.assertRegex(run_example_pod("shop", "app"), "^exit code 0")
+        self.assertRegex(run_example_pod("shop", "app", audience="vault"), "(?s)^exit code 6.*audience")
+        self.assertRegex(run_example_pod("other", "app"), '(?s)^exit code 6.*"k8s/system:serviceaccount:other:app" may not')
+        self.assertEqual(self.release.flotilla("--quiet", "consume", "logins", "--until-end"), "hello\n")
+
+        kubectl("-n", "other", "create", "serviceaccount", "billing")
+        self.release.flotilla("acl", "grant", "k8s/system:serviceaccount:other:billing", "write", "topic:logins")
+        self.upgrade_providers("--set=tls.caNamespaces={shop,other}", k8s={**k8s, "roles": []})
+        self.assertRegex(run_example_pod("other", "billing"), "^exit code 0")
+        self.assertRegex(run_example_pod("shop", "app"), "(?s)^exit code 6.*may not")
+
+        self.upgrade_providers("--set=tls.caNamespaces={shop}")
+        self.assertRegex(run_example_pod("shop", "app"), "(?s)^exit code 6.*issuer")
+        self.assertNotIn("flotilla", kubectl("-n", "other", "get", "configmaps,roles,rolebindings"))
+
+    def test_a_provider_follows_the_values_and_one_added_by_hand_stays(self):
+        tls = (MACHINE.folder / "api.crt", MACHINE.folder / "api.key")  # a certificate for ADDRESS
+        online, offline, manual = (self.enterContext(MockProvider(tls, ADDRESS)) for _ in range(3))
+        self.release.flotilla("auth", "provider", "add", "manual", "--issuer", manual.issuer, "--audience", AUDIENCE,
+                              "--keys-file=/dev/stdin", stdin=json.dumps({"keys": manual.published}))
+        self.addCleanup(self.release.flotilla, "auth", "provider", "remove", "manual", "--yes")
+        by_hand = self.providers()
+        self.release.flotilla("acl", "grant", "role:readers", "read", f"topic:{TOPIC}")
+        group = """-cn=it's "a", $(exit 1) `b` $HOME \\ *"""
+        corp = {"issuer": online.issuer, "audience": AUDIENCE, "caCertificates": tls[0].read_text(), "nameClaim": "login",
+                "groupsClaim": "teams", "clientId": "console", "scope": "openid teams", "roles": [{"group": group, "role": "readers"}]}
+        static = {"issuer": offline.issuer, "audience": AUDIENCE, "keys": json.dumps({"keys": offline.published})}
+
+        def as_user(token, *arguments):
+            return self.release.kubectl("exec", "-i", "flotilla-1", "-c", "node", "--", "sh", "-c",
+                                        'cat >/tmp/token; unset FLOTILLA_CERT FLOTILLA_KEY; flotilla --token-file /tmp/token "$@"',
+                                        "sh", *arguments, stdin=token)
+
+        ann = online.token("1", login="ann", teams=[group])
+        self.upgrade_providers(corp=corp, static=static)
+        self.assertIn("corp/ann", as_user(ann, "auth", "whoami"))
+        self.assertIn("static/bob", as_user(offline.token("bob"), "auth", "whoami"))
+        self.assertIn(TOPIC, as_user(ann, "topic", "list"))
+
+        self.upgrade_providers(corp={**corp, "roles": []}, static=static)
+        self.assertNotIn(TOPIC, as_user(ann, "topic", "list"))
+
+        with self.assertRaisesRegex(AssertionError, "(?i)job.*failed"):
+            self.upgrade_providers(corp=corp, manual=static)
+        self.assertIn("the chart did not add the provider manual", self.release.logs())
+        self.assertEqual(set(self.providers()), {"corp", "manual"})
+        self.release.kubectl("delete", "job", "--all")
+        self.release.upgrade()
+        self.assertEqual(self.providers(), by_hand)
+
     def test_a_rolling_upgrade_and_its_rollback_stop_one_node_at_a_time(self):
         for change, cache in ((lambda: self.release.helm("upgrade", CHART, *SMALL, "--set=node.resources.limits.memory=1Gi"), "64MiB"),
                               (lambda: self.release.helm("rollback"), "128MiB")):
@@ -128,6 +212,8 @@ class ChartTest(unittest.TestCase):
     def test_a_reinstallation_with_too_few_pods_fails(self):
         self.release.upgrade("--set=node.replicas=4")
         self.release.helm("uninstall", "--wait", "--cascade=foreground")
+        # Helm can return earlier, and the next installation would then adopt a StatefulSet that is being deleted.
+        wait_until("the StatefulSets are deleted", lambda: not self.release.kubectl("get", "statefulsets", "--output=name"))
         with self.assertRaisesRegex(AssertionError, "(?i)job.*failed"):
             self.release.helm("install", CHART, *SMALL, "--wait", "--wait-for-jobs")
         self.assertIn("flotilla-3 is in the cluster, but has no pod", self.release.logs())
@@ -203,7 +289,7 @@ class ChartTest(unittest.TestCase):
         self.assertLessEqual({pods["flotilla-1"], pods["flotilla-gateway-0"]},
                              {*self.release.ready_pods("node").values(), *self.release.ready_pods("gateway").values()})
 
-    def test_a_second_release_by_kubectl_apply_has_given_secrets_a_mirror_backups_and_external_gateways(self):
+    def test_a_second_release_by_kubectl_apply_has_given_secrets_a_mirror_backups_tiered_storage_and_external_gateways(self):
         west = Release(MACHINE, "west")
         self.addCleanup(wait_until, "its pods stop with their namespace", lambda: not west.pods("node"))
         self.addCleanup(kubectl, "delete", "namespace", "west", "--wait=false")
@@ -217,12 +303,15 @@ class ChartTest(unittest.TestCase):
             files = {"ca.crt": "ca.crt", "tls.crt": f"{name}.crt", "tls.key": f"{name}.key"}
             west.set_secret(f"flotilla-tls-{role}", {key: (ca / file).read_bytes() for key, file in files.items()})
         west.set_secret("east", self.release.secret("flotilla-tls-admin"))
+        store = self.enterContext(s3_server.S3Server(ADDRESS))
+        west.set_secret("s3", {"credentials": "".join(f"{name}={value}\n" for name, value in store.environment().items()).encode()})
         claim = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "backups"},
                  "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}}
         west.kubectl("create", "-f", "-", stdin=json.dumps(claim))
         values = {"tls": {"source": "secrets"}, "zones": {"label": ""}, "ipv6": True, "external": {"addresses": [f"{outside}:9092"]},
                   "mirror": {"from": f"flotilla.{self.release.domain}", "secret": "east", "args": ["--topics", "order*"]},
-                  "backup": {"place": "/backups/west $(HOME)", "claim": "backups"}}
+                  "backup": {"place": "/backups/west $(HOME)", "claim": "backups"},
+                  "tier": {"location": f"s3://{s3_server.BUCKET}/west", "endpoint": store.url, "region": s3_server.REGION, "secret": "s3"}}
         manifests = west.helm("template", CHART, *SMALL, f"--set-json={json.dumps(values)}")
         for _ in range(2):
             kubectl("apply", "-f", "-", stdin=manifests)
@@ -234,6 +323,12 @@ class ChartTest(unittest.TestCase):
         west.kubectl("create", "job", "now", "--from=cronjob/flotilla-backup")
         west.kubectl("wait", "--for=condition=Complete", "--timeout=3m", "job/now")
         self.assertTrue(list(pathlib.Path("/var/lib/volumes").glob("*/west $(HOME)/*")))
+
+        west.flotilla("topic", "create", "events", "-p", "1", "--set=tiering=on", "--set=local_retention_ms=0",
+                      "--set=upload_interval_ms=1s")
+        west.flotilla("produce", "events", stdin="tiered\n")
+        wait_until("it is evicted", lambda: west.ask("topic", "describe", "events")["partitions"][0]["tier"]["local_start_offset"] == "1")
+        self.assertEqual(west.flotilla("--quiet", "consume", "events", "--until-end"), "tiered\n")
 
         settings = west.add_application()
         wait_until("the external gateway is ready", lambda: west.ready_pods("external"))

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 """What the chart renders, for the parts that need no cluster or that the test's cluster cannot run."""
+import json
 import os
 import pathlib
 import shutil
@@ -17,9 +18,10 @@ except ImportError:
 DEPLOY = pathlib.Path(__file__).resolve().parents[2] / "deploy"
 
 
-def render(*values):
+def render(*values, **sections):
     """{(kind, name): manifest}"""
-    manifests = yaml.safe_load_all(run("helm", "template", "flotilla", DEPLOY / "helm", *(f"--set={value}" for value in values)))
+    manifests = yaml.safe_load_all(run("helm", "template", "flotilla", DEPLOY / "helm", "--values=-",
+                                       *(f"--set={value}" for value in values), stdin=json.dumps(sections)))
     return {(manifest["kind"], manifest["metadata"]["name"]): manifest for manifest in manifests if manifest}
 
 
@@ -36,6 +38,35 @@ class TemplatesTest(unittest.TestCase):
                             "tier.location=/tier": "tier.claim", "tier.location=s3://b": "tier.secret"}.items():
             with self.subTest(value), self.assertRaisesRegex(AssertionError, f"(?s)Error: .*{said}"):
                 render(value)
+
+    def test_wrong_identity_providers_are_named(self):
+        k8s = {"inCluster": True, "audience": "flotilla"}
+        for providers, said in (({"corp": {"audience": "flotilla"}}, "identityProviders.corp needs an issuer"),
+                                ({"corp": {"audience": "a", "issuer": "https://example.org", "scope": "openid"}}, "needs a clientId"),
+                                ({"k8s": {"inCluster": True}}, "audience"),
+                                ({"k8s": {**k8s, "issuer": "https://example.org"}}, "remove its issuer"),
+                                ({"k8s": {**k8s, "roles": [{"group": "shop", "role": "role:writers"}]}}, "role.*pattern"),
+                                ({"k8s": {**k8s, "roles": [{"group": 10, "role": "writers"}]}}, "group.*string"),
+                                ({"--yes": k8s}, "pattern")):
+            with self.subTest(said), self.assertRaisesRegex(AssertionError, f"(?s)Error: .*{said}"):
+                render(identityProviders=providers)
+        for off in ("off", False):  # YAML reads an unquoted off as false
+            with self.subTest(off), self.assertRaisesRegex(AssertionError, "identityProviders needs TLS"):
+                render(identityProviders={"k8s": k8s}, node={"config": {"tls": {"mode": off}}})
+
+    def test_an_identity_provider_reaches_the_job_unchanged_and_restarts_no_pod(self):
+        providers = {"corp": {"issuer": "https://example.org", "audience": "flotilla", "caCertificates": "one\n---\ntwo\n",
+                              "roles": [{"group": """it's "$(HOME)" {{ .Release }}: #""", "role": "readers"}]}}
+        before, after = render(), render(identityProviders={**providers, "removed": None})
+        self.assertEqual(json.loads(after["ConfigMap", "flotilla"]["data"]["init.json"])["providers"], providers)
+        self.assertEqual({kind for (kind, name), manifest in after.items() if manifest != before.get((kind, name))}, {"ConfigMap", "Job"})
+
+    def test_in_another_namespace_the_job_may_only_patch_the_config_map_of_the_ca(self):
+        there = {kind: manifest for (kind, _), manifest in render("tls.caNamespaces={shop}").items()
+                 if manifest["metadata"].get("namespace") == "shop"}
+        self.assertEqual(set(there), {"ConfigMap", "Role", "RoleBinding"})
+        self.assertEqual(there["Role"]["rules"],
+                         [{"apiGroups": [""], "resources": ["configmaps"], "resourceNames": ["flotilla-default-ca"], "verbs": ["patch"]}])
 
     def test_the_programs_accept_the_settings_for_any_memory_limit(self):
         folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))

@@ -8,6 +8,7 @@ umask 077
 PLAN=/etc/flotilla/init.json
 SECRETS=/api/v1/namespaces/$NAMESPACE/secrets
 APPLIED=/flotilla.chart/settings
+OWNED=/flotilla.chart/providers
 plan() { jq -r "$1" $PLAN; }
 
 # unpack KEY FILE: from the Secret that was read last.
@@ -88,6 +89,52 @@ apply_settings() {
   flotilla cluster config --yes "$@" && flotilla kv put $APPLIED "$(plan .settings)"
 }
 
+# add_provider NAME: or update it. jq's @sh quotes each argument, so the shell expands nothing in the values.
+add_provider() {
+  jq --arg name "$1" '.providers[$name]' $PLAN >/tmp/provider &&
+    jq -j '.caCertificates // ""' /tmp/provider >/tmp/provider.crt &&
+    jq -j '.keys // ""' /tmp/provider >/tmp/provider.jwks &&
+    options=$(jq -r 'def option(name; value): value | select(. != null and . != "") | "--\(name)=\(.)";
+      [(select(.inCluster) | "--in-cluster"), option("issuer"; .issuer), option("audience"; .audience),
+       option("name-claim"; .nameClaim), option("groups-claim"; .groupsClaim), option("client-id"; .clientId), option("scope"; .scope),
+       option("role"; .roles[]? | "\(.group)=\(.role)"),
+       option("provider-ca"; select(.caCertificates | length > 0) | "/tmp/provider.crt"),
+       option("keys-file"; select(.keys | length > 0) | "/tmp/provider.jwks")] | @sh' /tmp/provider) || return 2
+  eval "flotilla auth provider add \"\$1\" --replace $options"
+}
+
+# providers FILTER: of the lists of names in the values (.wanted), in the cluster (.present), and in $OWNED (.owned).
+providers() {
+  jq -r --slurpfile owned /tmp/owned --slurpfile list /tmp/providers \
+    "{wanted: (.providers | keys), present: [\$list[0].providers[]?.name], owned: \$owned[0]} | $1" $PLAN
+}
+
+# $OWNED names the providers that the chart manages. A name is written there before its provider is added, and stays until the provider
+# is removed, so an interrupted Job leaves no provider untracked. Removals come first, so that no other failure holds them up.
+apply_providers() {
+  flotilla kv put --if-absent $OWNED '[]' >/dev/null 2>&1 || true
+  flotilla kv get $OWNED >/tmp/owned && flotilla -o json auth provider list >/tmp/providers || return 1
+  removed=$(providers '(.present - (.present - .owned) - .wanted)[]') &&
+    taken=$(providers '.wanted - (.wanted - (.present - .owned)) | join(", ")') || return 2
+  for name in $removed; do flotilla auth provider remove "$name" --yes >&2 || return 1; done
+  flotilla kv put $OWNED "$(providers '.wanted - (.present - .owned)')" || return 1
+  if [ -n "$taken" ]; then
+    echo "the chart did not add the provider $taken; use another name in identityProviders, or run flotilla auth provider remove" >&2
+    return 2
+  fi
+  for name in $(providers '.wanted[]'); do add_provider "$name" >&2 || return; done
+}
+
+publish_ca() {
+  jq -n --rawfile ca $FLOTILLA_CA '{data: {"ca.crt": $ca}}' >/tmp/request
+  for target in $(plan '.caNamespaces[]?'); do
+    api "/api/v1/namespaces/$target/configmaps/$(plan .caConfigMap)" --request PATCH \
+      --header 'Content-Type: application/merge-patch+json' --data-binary @/tmp/request && continue
+    echo "waiting to write the CA certificate to the namespace $target" >&2
+    return 1
+  done
+}
+
 # Succeeds when the nodes beyond node.replicas have been decommissioned.
 check_nodes() {
   flotilla -o json node list >/tmp/nodes || return 1
@@ -110,6 +157,8 @@ retry flotilla acl grant gateway impersonate 'user:*'
 retry flotilla acl grant gateway describe 'topic:*'
 retry flotilla acl grant gateway read,write 'path:/flotilla.gateways/*'
 retry flotilla auth enable
+retry apply_providers
+retry publish_ca
 retry apply_settings
 retry check_nodes
 echo "the cluster is set up"

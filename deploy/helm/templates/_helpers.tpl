@@ -47,6 +47,11 @@ labels: {{- include "flotilla.labels" (initial .) | nindent 2 }}
 {{- get (first .).Values.tls.secrets (last .) | default (printf "%s-tls-%s" (include "flotilla.name" (first .)) (last .)) -}}
 {{- end }}
 
+{{/* The name includes the release's namespace, because releases of the same name may publish to one namespace. */}}
+{{- define "flotilla.caConfigMap" -}}
+{{ include "flotilla.name" . }}-{{ .Release.Namespace }}-ca
+{{- end }}
+
 {{/* The names under which HTTP clients reach the gateways, as a JSON list. */}}
 {{- define "flotilla.httpHosts" -}}
 {{- $service := printf "%s-gateway" (include "flotilla.name" .) -}}

@@ -1,3 +1,16 @@
+{{- $providers := dict }}
+{{- range $name, $provider := .Values.identityProviders }}
+{{- if not $provider }}{{ continue }}{{ end }}{{/* removed by setting it to null */}}
+{{- $_ := set $providers $name $provider }}
+{{- if not (has (dig "tls" "mode" "required" $.Values.node.config) (list "required" "optional")) }}
+{{- fail "identityProviders needs TLS; remove node.config.tls.mode" }}
+{{- end }}
+{{- if not (or .issuer .inCluster) }}{{ fail (printf "identityProviders.%s needs an issuer, or inCluster: true" $name) }}{{ end }}
+{{- range $key, $value := omit . "inCluster" "audience" "roles" }}
+{{- if and $provider.inCluster $value }}{{ fail (printf "identityProviders.%s has inCluster: true; remove its %s" $name $key) }}{{ end }}
+{{- end }}
+{{- if and .scope (not .clientId) }}{{ fail (printf "identityProviders.%s.scope needs a clientId" $name) }}{{ end }}
+{{- end }}
 apiVersion: v1
 kind: ConfigMap
 metadata: {{- include "flotilla.metadata" (list . "config" "") | nindent 2 }}
@@ -8,6 +21,9 @@ data:
       "source" .Values.tls.source
       "ca" (printf "%s-ca" (include "flotilla.name" .))
       "certificates" (include "flotilla.certificates" . | fromJson)
+      "caConfigMap" (include "flotilla.caConfigMap" .)
+      "caNamespaces" .Values.tls.caNamespaces
+      "providers" $providers
       "replicas" .Values.node.replicas
       "settings" .Values.clusterSettings | toPrettyJson | nindent 4 }}
   {{- (.Files.Glob "files/*.sh").AsConfig | nindent 2 }}
