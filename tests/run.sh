@@ -26,7 +26,7 @@ usage: tests/run.sh [--label SET] [--jobs N] [--seed N] [--slice N]
                   mutants  break the code on purpose; a test must notice
                   bench    benchmarks: they report, they gate nothing
                   all      all of these, one after the other, with a total
-                  ci       unit, lint and the conformance tests of the five client packages: what .ci/run runs
+                  ci       unit, lint, the conformance tests of the five client packages, and single sign-on: what .ci/run runs
                   rotation one of ten slices of the sets that ci leaves out, for about 20 minutes; each commit has the next slice
   --jobs N      how many processors to use (default: all)
   --seed N      the first seed of sim, fuzz and torture, 1 to 9000000 (default: from the commit; torture alone: random)
@@ -184,7 +184,7 @@ run_slice() {
     1) count_set asan ;;
     2) count_set scenes --tests-information 1,,2 ;;
     3) FLOTILLA_SIM_MINUTES=2 count_set sim ;;
-    4) count_set clients --label-exclude 'conformance|lint' ;; # CI runs those
+    4) count_set clients --label-exclude 'conformance|lint|oidc' ;; # CI runs those
     5) FLOTILLA_TORTURE_MINUTES=12 count_set torture; count_set crash ;;
     6) count_set tsan ;;
     7) count_set scenes --tests-information 2,,2 ;;

@@ -71,6 +71,23 @@
       </dependencies>
     </profile>
     <profile>
+      <id>keycloak</id>
+      <dependencies>
+        <dependency>
+          <groupId>org.keycloak</groupId>
+          <artifactId>keycloak-quarkus-dist</artifactId>
+          <version>26.7.3</version>
+          <type>tar.gz</type>
+          <exclusions>
+            <exclusion>
+              <groupId>*</groupId>
+              <artifactId>*</artifactId>
+            </exclusion>
+          </exclusions>
+        </dependency>
+      </dependencies>
+    </profile>
+    <profile>
       <id>debezium</id>
       <dependencies>
         <dependency>
