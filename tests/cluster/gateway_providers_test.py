@@ -39,12 +39,13 @@ class GatewayProvidersTest(HttpCalls, SecuredGatewayScene):
         return self.provider.token("ann", groups=[f"{n:032}" for n in range(groups)])
 
     def test_a_connection_ends_with_its_token_unless_it_reauthenticates(self):
-        expiry = int(time.time()) + 3
+        self.authenticate(self.raw_connection(), self.provider.token("ann"))  # the first login writes, and may be slow
         renewed, ending = self.raw_connection(), self.raw_connection()
+        expiry = int(time.time()) + 4
         for connection in (renewed, ending):
             code, _, lifetime_ms = self.authenticate(connection, self.provider.token("ann", exp=expiry))
             self.assertEqual(code, 0)
-            self.assertTrue(0 < lifetime_ms <= 3000, lifetime_ms)
+            self.assertTrue(0 < lifetime_ms <= 4000, lifetime_ms)
         self.assertEqual(self.authenticate(renewed, self.provider.token("ann"))[0], 0)
         self.assertTrue(ending.is_closed_by_peer())
         self.assertLess(time.time(), expiry + 5)
@@ -72,7 +73,7 @@ class GatewayProvidersTest(HttpCalls, SecuredGatewayScene):
         tokens = []
 
         def next_token(_):
-            tokens.append(self.provider.token("ann", lifetime_s=3))
+            tokens.append(self.provider.token("ann", lifetime_s=4))
             return tokens[-1], time.time() + 2
 
         config = {"security.protocol": "SASL_SSL", "sasl.mechanism": "OAUTHBEARER", "oauth_cb": next_token, "log_level": 0}
@@ -80,7 +81,7 @@ class GatewayProvidersTest(HttpCalls, SecuredGatewayScene):
         consumer = self.consumer({**config, "group.id": self.topic})
         consumer.subscribe([self.topic])
         count = 0
-        while len(tokens) < 10:
+        while len(tokens) < 14:
             produce(producer, self.topic, str(count))
             self.assertEqual(consume(consumer, 1)[0].value(), str(count).encode())
             count += 1
@@ -94,7 +95,7 @@ class GatewayProvidersTest(HttpCalls, SecuredGatewayScene):
         self.assert_refused(self.call("LoginService/GetIdentity", headers=bearing(self.large_token(500))), 401, "UNAUTHENTICATED", "16384")
         explained = self.ok(self.call("LoginService/ExplainToken", {"providerToken": self.large_token(330)}))
         self.assertTrue(explained["accepted"])
-        expiry = int(time.time()) + 3
+        expiry = int(time.time()) + 4
         headers = {**bearing(self.provider.token("ann", exp=expiry)), "Accept": "text/event-stream"}
         self.assertEqual(self.request("GET", f"/topics/{self.topic}/records", headers=headers).status, 200)
         self.assertTrue(expiry <= time.time() < expiry + 5)

@@ -146,7 +146,8 @@ class ProvidersTest(AccessScene):
         self.create_topic()
         self.assert_ends(self.add())
         self.do(f"acl grant corp/ann read topic:{self.topic}")
-        expiry = int(time.time()) + 4
+        self.login(self.provider.token("ann"))  # the first login writes, and may be slow
+        expiry = int(time.time()) + 5
         logins = [self.login(self.provider.token("ann", exp=expiry)) for _ in range(2)]
         request = consume_pb2.SubscribeRequest(topics=[{"topic": {"name": self.topic}}], credit_bytes=1 << 20)
         ending, renewed = (consume_pb2_grpc.ConsumeServiceStub(self.connect(self.secured.by_key(login.token)).channel).Subscribe(
@@ -240,12 +241,12 @@ class ProvidersTest(AccessScene):
         self.provider.rotate()
         self.login(self.provider.token("ann"), self.nodes[2])
         stubs = [security_pb2_grpc.LoginServiceStub(self.connect(self.secured.anonymous, node).channel) for node in self.nodes]
-        tokens = [old] + [self.provider.token("ann", stranger, {"kid": str(n)}) for n in range(999)]
+        self.assertEqual(outcome_of(lambda: self.login(old, self.nodes[2])), "UNAUTHENTICATED")
+        tokens = [self.provider.token("ann", stranger, {"kid": str(n)}) for n in range(1000)]
         self.provider.requests.clear()
         began = time.monotonic()
         calls = [stubs[n % 3].Login.future(security_pb2.LoginRequest(provider_token=token), timeout=PATIENCE_S)
                  for n, token in enumerate(tokens)]
-        self.assertEqual(calls[0].code(), grpc.StatusCode.UNAUTHENTICATED)
         self.assertNotIn(grpc.StatusCode.OK, [call.code() for call in calls])
         self.assertLessEqual(self.provider.requests.count("/keys"), 2 + (time.monotonic() - began) / 3)
         wait_until("the failures no longer count", lambda: outcome_of(lambda: self.login(self.provider.token("ann"))) == "OK")
