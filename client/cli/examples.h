@@ -54,7 +54,7 @@ inline constexpr std::array kExamples = {
     Example{"mirror promote", "--from east --to west --topics orders,payments"},
     Example{"mirror resolve", "--to west --topics orders --accept"},
     Example{"user create", "billing --key"},
-    Example{"auth provider add", "corp --issuer https://sso.example.org/realms/corp --audience flotilla --role analysts=readers"},
+    Example{"auth provider add", "corp --issuer https://sso.example.org --audience flotilla --role analysts=readers"},
     Example{"acl grant", "billing read topic:orders group:billing"},
 };
 

@@ -203,8 +203,8 @@ client::Error ReadSecrets(Session& session) {
     *secret = std::move(read);
   }
   if (options.token_file == "-") {
-    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::string token, ReadSecretFile(session, std::exchange(options.token_file, "")));
-    options.token_callback = [token]() -> std::string { return token; };
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(std::string read, ReadSecretFile(session, std::exchange(options.token_file, "")));
+    options.token_callback = [token = std::move(read)] { return token; };
   }
   // A key has no white space, but what was pasted may.
   options.api_key.erase(options.api_key.find_last_not_of(" \t\r\n") + 1);
