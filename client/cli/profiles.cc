@@ -74,7 +74,7 @@ void FillFromProfile(const std::string& directory, const std::string& name, cons
   const bool anonymous =
       !names_a_certificate && options.api_key.empty() && options.user.empty() && options.token_file.empty() && !options.token_callback;
   if (anonymous && !profile.login.token.empty()) {
-    options.token_callback = std::bind_front(CurrentLoginToken, directory, name);
+    options.token_callback = std::bind_front(CurrentLoginToken, directory, name, profile.login.token);
   } else if (anonymous) {
     options.api_key = profile.api_key;
     options.user = profile.user;

@@ -1,5 +1,7 @@
 #include "client/cli/stored_login.h"
 
+#include <utility>
+
 #include "client/cli/profiles.h"
 #include "storage/oidc/curl_http.h"
 #include "storage/oidc/jwt.h"
@@ -23,6 +25,12 @@ client::Error LoginEnded(const std::string& profile, const std::string& cause) {
                        "the login of the profile " + profile + " has ended: " + cause + "; run flotilla login");
 }
 
+std::pair<std::string, std::string> IssuerAndSubject(const std::string& token) {
+  const flotilla::Result<oidc::Jwt> jwt = oidc::ParseJwt(token);
+  if (!jwt.ok()) return {};
+  return {jwt->claims["iss"].text(), jwt->claims["sub"].text()};
+}
+
 bool IsFresh(const StoredLogin& login) { return LifetimeLeft(login.token) > (login.refresh_token.empty() ? 0 : 0.5); }
 
 client::Error Refresh(const std::string& profile, StoredLogin& login) {
@@ -42,9 +50,7 @@ client::Error Refresh(const std::string& profile, StoredLogin& login) {
   return {};
 }
 
-}  // namespace
-
-client::Result<std::string> CurrentLoginToken(const std::string& directory, const std::string& profile) {
+client::Result<std::string> RefreshedToken(const std::string& directory, const std::string& profile) {
   FLOTILLA_ASSIGN_OR_RETURN_ERROR(const Profiles loaded, LoadProfiles(directory));
   FLOTILLA_ASSIGN_OR_RETURN_ERROR(const Profile found, loaded.Find(profile));
   if (IsFresh(found.login)) return found.login.token;
@@ -59,6 +65,14 @@ client::Result<std::string> CurrentLoginToken(const std::string& directory, cons
   });
   if (error.ok() || LifetimeLeft(token) > 0) return token;
   return error;
+}
+
+}  // namespace
+
+client::Result<std::string> CurrentLoginToken(const std::string& directory, const std::string& profile, const std::string& first_token) {
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(std::string token, RefreshedToken(directory, profile));
+  if (IssuerAndSubject(token) != IssuerAndSubject(first_token)) return LoginEnded(profile, "another user has logged in");
+  return token;
 }
 
 }  // namespace flotilla::cli

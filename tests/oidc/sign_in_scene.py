@@ -14,7 +14,7 @@ from http_api_test import port_of  # noqa: E402
 from nodes import PATIENCE_S, cli, spawn, wait_until  # noqa: E402
 from secured import run_cli, said  # noqa: E402
 
-DENIED = 6
+DENIED, PARTIAL = 6, 8
 WATCH_FOR_LOGIN_PAGE = """
 window.sawLoginPage = false;
 new MutationObserver(() => window.sawLoginPage ||= document.querySelector('.login') !== null)

@@ -2,7 +2,7 @@
 import signal
 import time
 
-from sign_in_scene import DENIED, SignInScene
+from sign_in_scene import DENIED, PARTIAL, SignInScene
 
 from nodes import wait_until
 from provider import Provider, installed
@@ -29,18 +29,18 @@ class SignInTest(SignInScene):
         """The error of each refresh in this test, or None."""
         return [request.get("error") for request in self.provider.token_requests(self.start, grant="refresh_token")]
 
-    def enter_password(self):
+    def enter_password(self, user="ann"):
         self.browser.see("Sign-in")
-        for name, text in (("login", "ann"), ("password", "any")):
+        for name, text in (("login", user), ("password", "any")):
             self.browser.driver.find_element(By.NAME, name).send_keys(text)
         self.browser.click("Sign-in")
         self.browser.see("Authorize")
 
-    def log_in(self, options):
+    def log_in(self, options, user="ann"):
         login, code = self.start_login(options)
         self.browser.see(code)
         self.browser.click("Continue")
-        self.enter_password()
+        self.enter_password(user)
         self.browser.click("Continue")
         return self.finish(login)
 
@@ -78,6 +78,14 @@ class SignInTest(SignInScene):
             consumer.send_signal(signal.SIGINT)
             self.assertEqual(self.finish(consumer, -signal.SIGINT).strip(), "consumed 2 records")
         self.assertEqual(set(self.refreshes()), {None})
+
+    def test_a_running_consumer_does_not_become_another_user(self):
+        self.log_in(self.connection)
+        consumer = self.start_cli(f"consume {self.topic}")
+        self.assertEqual(consumer.stdout.readline(), "first\n")
+        self.browser.driver.execute_cdp_cmd("Network.clearBrowserCookies", {})
+        self.assertIn("logged in as corp/bob", self.log_in(self.connection, "bob"))
+        self.assertIn("another user has logged in", self.finish(consumer, PARTIAL))
 
     def test_a_denied_code_leaves_no_profile(self):
         login, _ = self.start_login(self.connection)
