@@ -101,6 +101,24 @@ class GatewayProvidersTest(HttpCalls, SecuredGatewayScene):
         self.assertTrue(expiry <= time.time() < expiry + 5)
         self.assert_refused(self.request("GET", f"/topics/{self.topic}/records", headers=headers), 401, "UNAUTHENTICATED", "expired")
 
+    def test_http_outlasts_the_removal_of_a_mapping(self):
+        headers = {"Authorization": f"Bearer {self.provider.token('ann')}"}
+        records = f"/topics/{self.topic}/records"
+        add = f"auth provider add corp --issuer {self.provider.issuer} --audience {AUDIENCE} --role *=users --replace"
+
+        def after_removal(method, path, body=None, media_type="application/json"):
+            self.do(f"{add} --role *=guests")
+            headers["Authorization"] = f"Bearer {self.provider.token('ann', jti=path + media_type + method)}"
+            self.assertEqual(self.request("GET", records, headers=headers).status, 200)  # the gateway caches this login
+            self.do(add)
+            return self.ok(self.request(method, path, body, {**headers, "Content-Type": media_type}))
+
+        after_removal("POST", records, b'"one"')
+        after_removal("POST", records, b'{"value":"two"}\n', "application/x-ndjson")
+        self.assertEqual(self.client.values(self.topic), [b'"one"', b"two"])
+        self.assertEqual(after_removal("POST", "/flotilla.v1.LoginService/GetIdentity", b"{}")["user"], "corp/ann")
+        self.assertTrue(after_removal("GET", "/api/session")["authenticated"])
+
 
 if __name__ == "__main__":
     main()

@@ -27,6 +27,8 @@ struct Caller {
   client::Metadata ToMetadata() const;
   // Sets `rejection` if `error` means that the user or its credential is no longer accepted, and `throttle_time` if it exceeds a quota.
   void Note(const client::Error& error);
+  // The nodes have ended the login of a token that has not expired, as a change of its provider does. A new login may succeed.
+  bool NeedsNewLogin() const { return token_expiry && !rejection.ok(); }
 
   // "": the gateway itself.
   std::string user;

@@ -125,6 +125,7 @@ class ProduceHandler {
     }
     context_.caller.Note(error);
     if (!error.ok() && !(was_sent_ && has_lines())) co_return error;
+    if (!error.ok() && context_.caller.NeedsNewLogin() && plan_->NothingWasAppended()) co_return error;  // the router retries
     Response response = has_lines() ? plan_->LinesResponse() : plan_->SingleRecordResponse();
     plan_.reset();
     const Task<client::Error> send = SendReserved(services_, context_, std::move(response), std::move(reservation_));

@@ -147,7 +147,7 @@ struct Router::State {
                          "Content-Encoding " + cli::Excerpt(coding) + " is not supported; send the body uncompressed (identity)");
   }
 
-  Task<client::Error> Dispatch(const Request& request, const MatchedRoute& route, ResponseWriter& writer, std::stop_token stop) {
+  Task<client::Error> Dispatch(const Request& request, const MatchedRoute& route, RouteWriter& writer, std::stop_token stop) {
     if (request.method == "OPTIONS" && CorsOriginOf(request, services.settings)) return SendResult(writer, PreflightResponse());
     switch (route.kind) {
       case RouteKind::kConsole:
@@ -175,7 +175,8 @@ struct Router::State {
     co_return co_await HandleUnaryCall(services, context, method);
   }
 
-  Task<client::Error> ServeCaller(const Request& request, const MatchedRoute& route, ResponseWriter& writer, std::stop_token stop) {
+  Task<client::Error> ServeCaller(const Request& request, const MatchedRoute& route, RouteWriter& writer, std::stop_token stop,
+                                  bool is_retry = false) {
     const std::string address = ClientAddressOf(request, services.settings);
     client::Result<Caller> caller = co_await authenticator.Authenticate(request, address, stop);
     if (!caller.ok()) co_return caller.error();
@@ -195,7 +196,10 @@ struct Router::State {
       co_return Unauthenticated("the token has expired during the request; a change may have been applied");
     }
     if (!caller->rejection.ok() || error.code() == client::ErrorCode::kUnauthenticated) authenticator.Forget(request, address);
-    co_return error;
+    // A route that fails this way has applied nothing that cannot be repeated.
+    const bool retries = !is_retry && caller->NeedsNewLogin() && error.code() == client::ErrorCode::kUnauthenticated && !writer.used();
+    if (!retries) co_return error;
+    co_return co_await ServeCaller(request, route, writer, stop, /*is_retry=*/true);
   }
 
   Task<client::Error> Run(const MatchedRoute& route, Context& context) {

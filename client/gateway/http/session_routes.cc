@@ -57,17 +57,19 @@ Task<client::Result<Response>> DescribeSession(const Services& services, Authent
                                                std::stop_token stop) {
   if (request.method != "GET") co_return MethodNotAllowed(request, "GET");
   const std::string address = ClientAddressOf(request, services.settings);
-  client::Result<Caller> authenticated = co_await authenticator.Authenticate(request, address, stop);
-  client::Error error = authenticated.error();
-  if (error.ok()) {
-    SessionFacts facts;
-    Caller& caller = *authenticated;
-    const client::Error learned = co_await LearnSession(services, caller, facts);
-    if (learned.ok()) co_return SessionResponse(services.settings, authenticator, facts);
-    if (!caller.rejection.ok()) authenticator.Forget(request, address);
-    error = learned;
+  for (int attempt = 0; attempt < 2; ++attempt) {
+    client::Result<Caller> caller = co_await authenticator.Authenticate(request, address, stop);
+    client::Error error = caller.error();
+    if (error.ok()) {
+      SessionFacts facts;
+      const client::Error learned = co_await LearnSession(services, *caller, facts);
+      if (learned.ok()) co_return SessionResponse(services.settings, authenticator, facts);
+      if (!caller->rejection.ok()) authenticator.Forget(request, address);
+      error = learned;
+    }
+    if (error.code() != client::ErrorCode::kUnauthenticated) co_return error;
+    if (!caller.ok() || !caller->NeedsNewLogin()) break;
   }
-  if (error.code() != client::ErrorCode::kUnauthenticated) co_return error;
   const SessionFacts nobody;
   co_return SessionResponse(services.settings, authenticator, nobody);
 }

@@ -119,7 +119,7 @@ Task<wire::SaslAuthenticateResponse> AuthenticateBearer(Context& context, std::s
   const client::Error error = co_await cluster.Call(caller, request, login);
   ConnectionState& connection = context.connection();
   const bool reauthenticates = connection.sasl.session_end.has_value();
-  // A token may expire on its way. The client then reconnects with a new one, or learns the cause.
+  // A token may expire in flight. The client then reconnects with a new one, or learns the cause.
   if (!error.ok() && reauthenticates) context.SuppressResponse();
   if (!error.ok()) co_return LoginFailed(context, error);
   if (reauthenticates && connection.principal->user != login.user()) {
