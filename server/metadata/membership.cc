@@ -8,6 +8,7 @@
 #include "server/metadata/healing.h"
 #include "server/metadata/limits.h"
 #include "server/metadata/node_rules.h"
+#include "server/metadata/recovery.h"
 
 namespace flotilla::metadata {
 namespace {
@@ -37,10 +38,11 @@ Status CheckFeatures(const NodeDescription& node, const Image& image) {
       .With("theirs", Text(node.features));
 }
 
-Status RemovedForGood(NodeId id) {
-  return Refuse(Refusal::kNodeRemoved, "node " + std::to_string(id.value()) +
-                                           " was removed from the cluster; start it with an empty data directory to join as a new node")
-      .With("node_id", id.value());
+Status RemovedForGood(NodeId id, const Image& image) {
+  const Status removed =
+      Refuse(Refusal::kNodeRemoved, "node " + std::to_string(id.value()) +
+                                        " was removed from the cluster; start it with an empty data directory to join as a new node");
+  return WithLastRecovery(removed.With("node_id", id.value()), image);
 }
 
 Status ForeignId(NodeId claimed, const Uuid& ours, const Uuid& theirs, std::string message) {
@@ -60,7 +62,7 @@ Status CheckClaim(const RegisterNode& request, const Node* known, const Image& i
     return ForeignId(request.claimed, uuid, uuid, claims + ", but it is " + Describe(*known) + "; its data directory was tampered with");
   }
   const Node* owner = image.FindNode(request.claimed);
-  if (image.WasRemoved(request.claimed)) return RemovedForGood(request.claimed);
+  if (image.WasRemoved(request.claimed)) return RemovedForGood(request.claimed, image);
   if (owner == nullptr) {
     return ForeignId(request.claimed, Uuid(), uuid, claims + ", which was never given; start it with an empty data directory");
   }
@@ -144,7 +146,7 @@ Result<Decision> DecideRegistration(const RegisterNode& request, const Image& im
 Status CheckIdentity(const NodeIdentity& identity, const Image& image) {
   FLOTILLA_RETURN_IF_ERROR(CheckCluster(identity.cluster, image));
   const Node* node = image.FindNode(identity.node);
-  if (image.WasRemoved(identity.node)) return RemovedForGood(identity.node);
+  if (image.WasRemoved(identity.node)) return RemovedForGood(identity.node, image);
   if (node == nullptr) {
     return Refuse(Refusal::kNodeNotFound,
                   "node " + std::to_string(identity.node.value()) + " is not registered; it has to register before it sends heartbeats")

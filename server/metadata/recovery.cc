@@ -1,6 +1,23 @@
 #include "server/metadata/recovery.h"
 
+#include <algorithm>
+#include <string>
+
+#include "server/errors/refusal.h"
+
 namespace flotilla::metadata {
+namespace {
+
+constexpr char kRecoveredAtKey[] = "metadata_recovered_at_ms";
+
+// Empty: there was none.
+std::string LastRecoveryTime(const Image& image) {
+  int64_t at_ms = 0;
+  image.recoveries.ForEach([&at_ms](NodeId /*node*/, const MetadataRecovery& recovery) { at_ms = std::max(at_ms, recovery.at_ms); });
+  return at_ms == 0 ? "" : std::to_string(at_ms);
+}
+
+}  // namespace
 
 std::optional<Record> PlanRecovery(const Image& image, ReplicaId self, int64_t now_ms) {
   if (!image.cluster || self.incarnation == 0) return std::nullopt;
@@ -15,6 +32,19 @@ std::optional<Record> PlanRecovery(const Image& image, ReplicaId self, int64_t n
   record.set_next_producer_id(image.next_producer + kProducersLeftOut);
   record.set_at_ms(now_ms);
   return out;
+}
+
+Status WithLastRecovery(const Status& removed, const Image& image) {
+  const std::string at_ms = LastRecoveryTime(image);
+  return at_ms.empty() ? removed : removed.With(kRecoveredAtKey, at_ms);
+}
+
+Status DistrustRemovalAfterRecovery(const Status& status, const Image* own) {
+  const std::optional<std::string> at_ms = status.Detail(kRecoveredAtKey);
+  if (!at_ms || (own != nullptr && LastRecoveryTime(*own) == *at_ms)) return status;
+  return Refuse(Refusal::kNodeMismatch,
+                "the metadata was recovered without this node, which is not a member any more; its data is kept. "
+                "Start it with an empty data directory to join as a new node");
 }
 
 }  // namespace flotilla::metadata

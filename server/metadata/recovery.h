@@ -9,6 +9,7 @@
 #include "server/metadata/image.h"
 #include "server/metadata/records.h"
 #include "storage/base/ids.h"
+#include "storage/base/status.h"
 
 namespace flotilla::metadata {
 
@@ -19,5 +20,12 @@ inline constexpr uint64_t kProducersLeftOut = 1'000'000'000;
 
 // What a leader of the metadata has to write first; nothing: its replica never went on alone, or it is written. `self`: its replica.
 std::optional<Record> PlanRecovery(const Image& image, ReplicaId self, int64_t now_ms);
+
+// Adds the time of the last recovery, if there was one, to a NODE_REMOVED.
+Status WithLastRecovery(const Status& removed, const Image& image);
+// A node that joined after the recovered state has an id that was left out, and so looks removed. It may have the only replicas of
+// partitions, and must not erase them. So NODE_REMOVED becomes NODE_MISMATCH unless the node's `own` image, which may be null, has that
+// recovery. Any other status is returned as it is.
+Status DistrustRemovalAfterRecovery(const Status& status, const Image* own);
 
 }  // namespace flotilla::metadata

@@ -173,6 +173,41 @@ class AnOlderOneIsChosenTest(ClusterTest):
         self.cluster.nodes = [older]
 
 
+class RejoinAfterRecoveryTest(ClusterTest):
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = cls.enterClassContext(Cluster(3, unused=2, settings={"node": {"rejoin_when_removed": True}}))
+
+    def test_only_a_node_that_was_really_removed_erases_its_data(self):
+        op = Operations(self.cluster)
+        older, *others, forgotten, removed = self.cluster.all_nodes
+        older_id = op.id_of(older)
+        older.kill()
+        self.cluster.nodes = others
+        forgotten.start()
+        forgotten.wait_until_it_answers()
+        wait_until("it has joined", lambda: op.id_of(forgotten))
+        for node in (*others, forgotten):
+            node.kill()
+        self.assertEqual(recover(older, "--i-accept-data-loss").returncode, 0)
+        self.cluster.nodes = [older]
+        older.start()
+        older.wait_until_it_answers()
+        wait_until("it leads the metadata", lambda: op.controller() == older_id)
+        removed.start()
+        removed.wait_until_it_answers()
+        removed_id = wait_until("it has joined", lambda: op.id_of(removed))
+        forgotten.start()
+        self.assertEqual(forgotten.wait_for_its_end(), CONFIGURATION, forgotten.last_words())
+        self.assertIn("recovered without this node", forgotten.log())
+        self.assertFalse((forgotten.data_dir / "REMOVED").exists())
+
+        wait_until("it has the recovered metadata", lambda: op.info(removed).feature_level)
+        op.decommission(removed_id)
+        self.assertEqual(removed.wait_for_its_end(), 1, removed.last_words())
+        self.assertTrue((removed.data_dir / "REMOVED").exists())
+
+
 class NothingToRecoverTest(unittest.TestCase):
     def test_a_node_in_no_cluster_and_a_node_alone(self):
         cluster = Cluster(1)

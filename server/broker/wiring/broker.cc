@@ -11,6 +11,7 @@
 #include "server/metadata/limits.h"
 #include "server/metadata/membership.h"
 #include "server/metadata/records.h"
+#include "server/metadata/recovery.h"
 #include "server/security/gate.h"
 
 namespace flotilla::broker {
@@ -137,8 +138,8 @@ void Broker::BecomeMember(bool campaign) {
 
 void Broker::Halt(const Status& why) {
   if (!halted_.ok()) return;
-  LOG(ERROR) << "node_has_to_stop reason=\"" << why << '"';
-  halted_ = why;
+  halted_ = metadata::DistrustRemovalAfterRecovery(why, metadata().get());
+  LOG(ERROR) << "node_has_to_stop reason=\"" << halted_ << '"';
 }
 
 // --- Time
