@@ -258,7 +258,7 @@ collect_files() {
     grep -Iq . "$file" 2>/dev/null || continue                      # text, and not empty
     (($(wc -L <"$file") <= 65536)) || continue                      # a line is a record
     cp -L --parents "$file" "$work/files" 2>/dev/null || continue
-    count=$(wc -l <"$work/files$file")
+    count=$(grep -c '' "$work/files$file") # also a last line without a newline
     files+=("${file#/}") lines=$((lines + count))
     ((lines < RECORDS_ENOUGH)) || break
   done < <(text_files)
