@@ -10,7 +10,6 @@ import uuid
 from typing import Any, Callable, Iterator, TypeVar
 
 import grpc
-from google.protobuf import descriptor_pool
 from google.protobuf.message import Message
 
 from flotilla.backoff import ATTEMPT_S, Backoff
@@ -237,7 +236,7 @@ def _dial(
 @functools.cache
 def _traits_of(path: str) -> errors_pb2.MethodTraits:
     try:
-        method = descriptor_pool.Default().FindMethodByName(path[1:].replace("/", "."))
+        method = errors_pb2.DESCRIPTOR.pool.FindMethodByName(path[1:].replace("/", "."))
     except KeyError:
         return errors_pb2.MethodTraits()
     traits: errors_pb2.MethodTraits = method.GetOptions().Extensions[errors_pb2.method_traits]
