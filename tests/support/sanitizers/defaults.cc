@@ -29,7 +29,8 @@ const char* __tsan_default_options() { return "halt_on_error=1:second_deadlock_s
 // RocksDB hands its files and directories from thread to thread, and waits for the last call to a listener before it is closed, under
 // locks that are not seen. The objects it does that with are ours, and so are left out: those of the two file systems (WalFile,
 // WalFileSystem, Fault...), with what they inherit, and the engine's listener. The other wrappers and the compaction filters are in
-// anonymous namespaces, whose class names the tool does not know, so their source files are named.
+// anonymous namespaces, whose class names the tool does not know, so their source files are named. The logger's level is written only by
+// its constructor, and a pool thread of an earlier database gets the logger under such a lock.
 //
 // gRPC and what it stands on call our code from their threads, so what they do there is not left out as a whole: only where memory of
 // their own is touched (a library's name stands for the innermost frame: others of it are not seen; a reactor's functions are called by
@@ -54,6 +55,7 @@ const char* __tsan_default_suppressions() {
          "race:flotilla::storage::WalFile\n"
          "race:rocksdb::FSWritableFile\n"
          "race:rocksdb::FileSystemWrapper\n"
+         "race:rocksdb::Logger::GetInfoLogLevel\n"
          "race:flotilla::storage::EngineListener\n"
          "race:storage/rocks/batch_positions.cc\n"
          "race:storage/rocks/compaction_guard.cc\n"
