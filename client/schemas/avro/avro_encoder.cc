@@ -1,0 +1,200 @@
+// JSON to Avro's binary encoding. It reads the text, because a tree would round long numbers.
+#include <algorithm>
+#include <cmath>
+
+#include "client/schemas/avro/avro_type.h"
+#include "client/schemas/avro/logical_text.h"
+#include "client/schemas/varint.h"
+#include "client/text/json_text.h"
+#include "storage/base/text.h"
+
+namespace flotilla::schemas {
+namespace {
+
+// In a default, each character is a byte.
+std::optional<std::string> Latin1Of(std::string_view text) {
+  std::string bytes;
+  for (size_t i = 0; i < text.size(); ++i) {
+    const auto lead = static_cast<uint8_t>(text[i]);
+    if (lead > 0xC3) return std::nullopt;
+    bytes += static_cast<char>(lead < 0x80 ? lead : lead << 6U | (static_cast<uint8_t>(text[++i]) & 0x3FU));
+  }
+  return bytes;
+}
+
+std::string ExpectedJson(const AvroType& type) {
+  switch (type.logical) {
+    case AvroLogical::kDecimal:
+      return "a decimal of " + std::to_string(type.precision) + " digits, " + std::to_string(type.scale) + " of them after the point";
+    case AvroLogical::kUuid: return "a UUID";
+    case AvroLogical::kDate: return "a date such as \"2026-01-31\"";
+    case AvroLogical::kTime: return "a time such as \"12:00:00\"";
+    case AvroLogical::kTimestamp: return "a timestamp such as \"2026-01-31T12:00:00Z\"";
+    case AvroLogical::kLocalTimestamp: return "a timestamp such as \"2026-01-31T12:00:00\"";
+    case AvroLogical::kNone: break;
+  }
+  if (type.kind == AvroKind::kBytes) return "bytes in base64";
+  if (type.kind == AvroKind::kFixed) return std::to_string(type.fixed_bytes) + " bytes in base64";
+  return (type.kind == AvroKind::kEnum ? "a symbol of " : "a value of the type ") + Quoted(type.name);
+}
+
+class AvroEncoder {
+ public:
+  AvroEncoder(Budget& budget, std::string& out) : budget_(budget), out_(out) {}
+
+  struct Input {
+    std::string_view json;
+    AvroJson form;
+    size_t depth = 0;
+
+    Input Inner(std::string_view inner) const { return {.json = inner, .form = form, .depth = depth + 1}; }
+    bool is_string() const { return json.front() == '"'; }
+    std::string text() const { return is_string() ? cli::DecodeJsonString(json) : std::string(json); }
+  };
+
+  bool Value(const AvroType& type, const Input& in) {
+    if (!budget_.Spend(Budget::kStep + in.json.size())) return problem.Set(kTooComplexToCheck);
+    if (in.depth > kRecordDepthMax) return problem.Set(kTooDeep);
+    if (type.kind == AvroKind::kUnion) return Union(type, in);
+    if (type.kind == AvroKind::kRecord && in.json.front() == '{') return Record(type, in);
+    if ((type.kind == AvroKind::kMap && in.json.front() == '{') || (type.kind == AvroKind::kArray && in.json.front() == '[')) {
+      return Items(type, in);
+    }
+    return Scalar(type, in) || problem.Set(Quoted(in.json) + " is not " + ExpectedJson(type));
+  }
+
+  static std::optional<std::string> BytesOf(const AvroType& type, const Input& in) {
+    if (in.form == AvroJson::kDefault) return in.is_string() ? Latin1Of(in.text()) : std::nullopt;
+    if (type.logical != AvroLogical::kNone) return ParseAvroBytes(type, in.text());
+    return in.is_string() ? FromBase64(in.text()) : std::nullopt;
+  }
+
+  Problem problem;
+
+ private:
+  bool Scalar(const AvroType& type, const Input& in) {
+    switch (type.kind) {
+      case AvroKind::kNull: return in.json == "null";
+      case AvroKind::kBoolean: out_ += in.json == "true" ? '\1' : '\0'; return in.json == "true" || in.json == "false";
+      case AvroKind::kInt:
+      case AvroKind::kLong: {
+        const bool is_time = in.is_string() && in.form == AvroJson::kDecoded && type.logical != AvroLogical::kNone;
+        const std::optional<int64_t> number = is_time ? ParseAvroTime(type, in.text()) : ParseNumber<int64_t>(in.json);
+        AppendZigzag(number.value_or(0), out_);
+        return number && (type.kind == AvroKind::kLong || std::in_range<int32_t>(*number));
+      }
+      case AvroKind::kFloat: return Real<float>(in);
+      case AvroKind::kDouble: return Real<double>(in);
+      case AvroKind::kString: AppendSized(in.text()); return in.is_string();
+      case AvroKind::kBytes:
+      case AvroKind::kFixed: {
+        const std::optional<std::string> bytes = BytesOf(type, in);
+        if (!bytes) return false;
+        if (type.kind == AvroKind::kBytes) AppendZigzag(std::ssize(*bytes), out_);
+        out_ += *bytes;
+        return type.kind == AvroKind::kBytes || bytes->size() == type.fixed_bytes;
+      }
+      case AvroKind::kEnum: {
+        const auto found = type.indexes.find(in.text());
+        if (!in.is_string() || found == type.indexes.end()) return false;
+        AppendZigzag(static_cast<int64_t>(found->second), out_);
+        return true;
+      }
+      default: return false;
+    }
+  }
+
+  void AppendSized(std::string_view bytes) {
+    AppendZigzag(std::ssize(bytes), out_);
+    out_ += bytes;
+  }
+
+  template <typename Number>
+  bool Real(const Input& in) {
+    const std::string text = in.text();
+    if (in.is_string() && text != "NaN" && text != "Infinity" && text != "-Infinity") return false;
+    Number number = 0;
+    if (std::from_chars(text.data(), text.data() + text.size(), number).ec != std::errc()) return false;
+    out_.append(reinterpret_cast<const char*>(&number), sizeof number);
+    return true;
+  }
+
+  bool Record(const AvroType& type, const Input& in) {
+    if (!budget_.Spend(type.fields.size())) return problem.Set(kTooComplexToCheck);
+    std::vector<std::string_view> values(type.fields.size());
+    for (cli::JsonItems items(in.json); const auto quoted = items.Next();) {
+      const std::string name = cli::DecodeJsonString(*quoted);
+      const std::string_view value = items.Next().value_or("");
+      const auto found = type.indexes.find(name);
+      if (found != type.indexes.end()) values[found->second] = value;
+      else if (in.form == AvroJson::kDecoded) return problem.Set(Quoted(type.name) + " has no such field") || problem.In(name);
+    }
+    for (size_t i = 0; i < values.size(); ++i) {
+      const AvroField& field = type.fields[i];
+      Input inner = in.Inner(values[i]);
+      if (inner.json.empty() && field.default_json) inner = {.json = *field.default_json, .form = AvroJson::kDefault, .depth = inner.depth};
+      if (inner.json.empty()) return problem.Set("it is missing, and has no default") || problem.In(field.name);
+      if (!Value(*field.type, inner)) return problem.In(field.name);
+    }
+    return true;
+  }
+
+  bool Items(const AvroType& type, const Input& in) {
+    const bool is_map = type.kind == AvroKind::kMap;
+    int64_t count = 0;
+    for (cli::JsonItems items(in.json); items.Next();) ++count;
+    if (count > 0) AppendZigzag(is_map ? count / 2 : count, out_);
+    for (cli::JsonItems items(in.json); const auto item = items.Next();) {
+      if (is_map) AppendSized(cli::DecodeJsonString(*item));
+      if (!Value(*type.members.front(), in.Inner(is_map ? items.Next().value_or("") : *item))) return problem.In("[]");
+    }
+    out_ += '\0';
+    return true;
+  }
+
+  bool Branch(const AvroType& type, size_t index, const Input& in) {
+    const size_t size = out_.size();
+    AppendZigzag(static_cast<int64_t>(index), out_);
+    if (Value(*type.members[index], in)) return true;
+    out_.resize(size);
+    return false;
+  }
+
+  // The first branch that takes the value, or else the branch that the value names.
+  bool Union(const AvroType& type, const Input& in) {
+    std::vector<Problem> failures;  // of the branches besides null
+    for (size_t i = 0; i < type.members.size(); ++i) {
+      if (Branch(type, i, in)) return true;
+      if (budget_.left() == 0) return false;
+      if (type.members[i]->kind != AvroKind::kNull) failures.push_back(problem);
+    }
+    cli::JsonItems items(in.json.front() == '{' && in.form == AvroJson::kDecoded ? in.json : "{}");
+    const std::string name = cli::DecodeJsonString(items.Next().value_or(R"("")"));
+    const std::optional<std::string_view> value = items.Next();
+    const auto named = std::ranges::find_if(type.members, [&](const AvroType* one) { return one->name == name || one->short_name() == name; });
+    if (value && !items.Next() && named != type.members.end()) {
+      return Branch(type, static_cast<size_t>(named - type.members.begin()), {.json = *value, .form = in.form, .depth = in.depth});
+    }
+    problem = failures.size() == 1 ? failures.front() : Problem(Quoted(in.json) + " fits no branch of the union");
+    return false;
+  }
+
+  Budget& budget_;
+  std::string& out_;
+};
+
+}  // namespace
+
+client::Error EncodeAvro(const AvroType& type, std::string_view json, AvroJson form, Budget& budget, std::string& out) {
+  const AvroEncoder::Input input{.json = json, .form = form};
+  // As the decoder expects it.
+  const bool is_bare = type.kind == AvroKind::kBytes && form == AvroJson::kDecoded;
+  if (const std::optional<std::string> bytes = is_bare ? AvroEncoder::BytesOf(type, input) : std::nullopt) {
+    out += *bytes;
+    return {};
+  }
+  AvroEncoder encoder(budget, out);
+  return encoder.Value(type, input) ? client::Error() : kInvalidRecord(encoder.problem.Text());
+}
+
+}  // namespace flotilla::schemas

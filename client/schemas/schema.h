@@ -1,0 +1,105 @@
+// A parsed schema of any format. Immutable; any thread.
+//
+//   const client::Result<SchemaPointer> schema = ParseSchema({.format = Format::kAvro, .text = text}, FetchReference);
+//   Budget budget = Budget::ForRecords(bytes.size());
+//   const client::Error error = (*schema)->Decode({.bytes = bytes}, budget, json);
+#pragma once
+
+#include <compare>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "client/schemas/work.h"
+
+namespace flotilla::schemas {
+
+enum class Format : uint8_t { kAvro, kProtobuf, kJson };
+// "AVRO", "PROTOBUF" or "JSON".
+std::string_view FormatName(Format format);
+// In any case.
+std::optional<Format> ParseFormat(std::string_view name);
+
+// `name` is what the schema calls the other one: an Avro type, a Protobuf import, or the URL of a $ref.
+struct Reference {
+  auto operator<=>(const Reference&) const = default;
+
+  std::string name;
+  std::string subject;
+  int32_t version = 0;
+};
+
+struct Source {
+  bool operator==(const Source&) const = default;
+
+  Format format = Format::kAvro;
+  // For Protobuf also a serialized FileDescriptorProto in base64.
+  std::string text;
+  std::vector<Reference> references;
+};
+
+// Which message of a Protobuf schema: its index in the file, then in each enclosing message. Empty: the first.
+using MessageIndexes = std::vector<int32_t>;
+
+// A key or a value without the schema id.
+struct Payload {
+  std::string_view bytes;
+  MessageIndexes message = {};
+};
+
+class Schema {
+ public:
+  struct Description {
+    Format format = Format::kAvro;
+    // What the registry stores.
+    std::string text;
+    // Equal for schemas that differ only in spelling. It includes defaults and documentation, but not the references.
+    std::string identity;
+    // A broken rule that does not hinder decoding. Only a new schema is refused for it, because other registries have accepted such.
+    std::string flaw;
+    // Of the text, with that of the references.
+    size_t bytes = 0;
+  };
+
+  virtual ~Schema() = default;
+  const Description& description() const { return description_; }
+
+  // Why a consumer with this schema cannot read all records that were written with `writer`, which has the same format.
+  virtual std::vector<Problem> CheckReads(const Schema& writer, Budget& budget) const = 0;
+
+  // These three fail with INVALID_RECORD, and may have appended a part by then. The JSON has no whitespace.
+  virtual client::Error Decode(const Payload& payload, Budget& budget, std::string& json) const = 0;
+  virtual client::Error Validate(const Payload& payload, Budget& budget) const = 0;
+  virtual client::Error Encode(std::string_view json, const MessageIndexes& message, std::string& out) const = 0;
+
+  // The full name of the Avro record or the Protobuf message, or the JSON Schema's title. May be empty.
+  virtual std::string RecordName(const MessageIndexes& message) const = 0;
+  // `name` may omit the package. Empty: the first message.
+  virtual client::Result<MessageIndexes> FindMessage(std::string_view name) const;
+  // For Protobuf, the FileDescriptorProto in base64.
+  virtual std::string Serialized() const { return description_.text; }
+
+ protected:
+  Description description_;
+
+ private:
+  friend class SchemaParser;
+};
+
+using SchemaPointer = std::shared_ptr<const Schema>;
+using FetchReference = std::function<client::Result<Source>(const Reference&)>;
+
+// INVALID_SCHEMA, SCHEMA_TOO_LARGE, or the error of `fetch` unless that is a NOT_FOUND.
+client::Result<SchemaPointer> ParseSchema(const Source& source, const FetchReference& fetch);
+
+// For the parser of each format. A document comes after those that it refers to, so the schema itself is the last.
+struct Document {
+  std::string name;
+  std::string text;
+};
+
+}  // namespace flotilla::schemas
