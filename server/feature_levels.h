@@ -60,6 +60,7 @@ inline constexpr Feature kRevisionMin{9, "The setting revision_min: fencing toke
 inline constexpr Feature kSelfHealing{9, "The settings replace_wiped_nodes, replace_dead_nodes_ms and balance_on_join."};
 inline constexpr Feature kTieredStorage{9, "Tiered storage and its settings."};
 inline constexpr Feature kIdentityProviders{9, "Identity providers and their users."};
+inline constexpr Feature kSchemaValidation{9, "The setting schema_validation."};
 
 // Every feature, ordered by level.
 inline constexpr std::array kAll = {kBase,
@@ -96,7 +97,8 @@ inline constexpr std::array kAll = {kBase,
                                     kRevisionMin,
                                     kSelfHealing,
                                     kTieredStorage,
-                                    kIdentityProviders};
+                                    kIdentityProviders,
+                                    kSchemaValidation};
 
 inline constexpr uint32_t kLowestLevel = kAll.front().level;
 inline constexpr uint32_t kHighestLevel = kAll.back().level;

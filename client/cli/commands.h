@@ -28,6 +28,7 @@ void AddQueueRunCommand(Command queue, Session& session);
 void AddTransactionCommands(Command app, Session& session);
 void AddProduceCommand(Command app, Session& session);
 void AddConsumeCommand(Command app, Session& session);
+void AddSchemaCommands(Command app, Session& session);
 void AddKeyCommands(Command app, Session& session);
 void AddLockCommands(Command app, Session& session);
 void AddKvCommands(Command app, Session& session);

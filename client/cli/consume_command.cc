@@ -7,6 +7,7 @@
 #include "client/cli/exit_codes.h"
 #include "client/cli/group_consume.h"
 #include "client/cli/health_hints.h"
+#include "client/cli/schema_options.h"
 #include "client/cli/session.h"
 #include "client/cpp/consumer.h"
 #include "client/text/record_text.h"
@@ -31,6 +32,7 @@ struct ConsumeOptions {
   bool json = false;
   std::string group;
   std::string rack;
+  DecodeFlags decoding;
 };
 
 // Where to begin: everywhere at the same place, or in single partitions at offsets of their own.
@@ -83,48 +85,22 @@ client::Result<Starts> StartsOf(const ConsumeOptions& options) {
   return starts;
 }
 
-int Consume(Session& session, const ConsumeOptions& options) {
-  const client::Result<Starts> starts = StartsOf(options);
-  if (!starts.ok()) return session.Fail(starts.error());
-  const bool names_places = !starts->places.empty();
-  if (names_places && !options.group.empty())
-    return session.FailUsage("--from names partitions, but a group starts at its committed offsets");
-  if (!options.group.empty() && options.isolation == client::IsolationLevel::kReadUncommitted) {
-    return session.FailUsage("a group reads only committed records; leave out --group or --isolation");
-  }
-  if (names_places && !options.partitions.empty()) return session.FailUsage("name the partitions in --from or with -p, not in both");
-  const auto format = RecordFormat::Parse(options.format);
-  if (!format.ok()) return session.Fail(format.error());
-  if (options.count == 0U) return kExitOk;
-  if (!options.group.empty()) {
-    const bool as_json = options.json || session.json();
-    return ConsumeInGroup(session,
-                          {.group = options.group,
-                           .topic = options.topic,
-                           .rack = options.rack,
-                           .start = *starts->others,
-                           .start_option = options.start_option,
-                           .count = options.count,
-                           .until_end = options.until_end,
-                           .print = [&](std::ostream& out, std::string_view topic, int32_t partition, const client::RecordCursor& record) {
-                             if (as_json) out << RecordJson(topic, partition, record) << "\n";
-                             else format->Print(out, topic, partition, record);
-                           }});
-  }
+using PrintRecord = decltype(GroupConsumeOptions::print);
+
+int ConsumeAlone(Session& session, const ConsumeOptions& options, const Starts& starts, const PrintRecord& print) {
   std::vector<int32_t> partitions = options.partitions;
-  if (!starts->others) {
-    for (const auto& [partition, offset] : starts->places) partitions.push_back(partition);
+  if (!starts.others) {
+    for (const auto& [partition, offset] : starts.places) partitions.push_back(partition);
   }
   auto consumer = client::Consumer::Open(session.client(), {.topic = options.topic,
                                                             .partitions = partitions,
-                                                            .start = starts->others.value_or(client::StartAt()),
-                                                            .resume = starts->places,
+                                                            .start = starts.others.value_or(client::StartAt()),
+                                                            .resume = starts.places,
                                                             .until_end = options.until_end,
                                                             .give_up_after = session.timeout(),
                                                             .skip_trimmed = options.skip_trimmed,
                                                             .isolation_level = options.isolation});
   if (!consumer.ok()) return session.Fail(consumer.error());
-  const bool as_json = options.json || session.json();
   uint64_t records = 0;
   client::Error partition_error;
   // Who reads to the end wants to come there; who goes on for ever may wait for ever.
@@ -156,8 +132,7 @@ int Consume(Session& session, const ConsumeOptions& options) {
       case client::ConsumerEvent::Kind::kRecords: {
         client::RecordCursor cursor(event->message);
         while (cursor.Next()) {
-          if (as_json) session.out() << RecordJson(options.topic, event->partition, cursor) << "\n";
-          else format->Print(session.out(), options.topic, event->partition, cursor);
+          print(session.out(), options.topic, event->partition, cursor);
           if (++records == options.count) return end(kExitOk);
         }
         last_news = std::chrono::steady_clock::now();  // the output may have blocked for long
@@ -175,6 +150,39 @@ int Consume(Session& session, const ConsumeOptions& options) {
     }
   }
   return end(kExitInterrupted);
+}
+
+int Consume(Session& session, const ConsumeOptions& options) {
+  const client::Result<Starts> starts = StartsOf(options);
+  if (!starts.ok()) return session.Fail(starts.error());
+  const bool names_places = !starts->places.empty();
+  if (names_places && !options.group.empty())
+    return session.FailUsage("--from names partitions, but a group starts at its committed offsets");
+  if (!options.group.empty() && options.isolation == client::IsolationLevel::kReadUncommitted) {
+    return session.FailUsage("a group reads only committed records; leave out --group or --isolation");
+  }
+  if (names_places && !options.partitions.empty()) return session.FailUsage("name the partitions in --from or with -p, not in both");
+  const auto format = RecordFormat::Parse(options.format);
+  if (!format.ok()) return session.Fail(format.error());
+  if (options.count == 0U) return kExitOk;
+  const auto opened = ReportingDecoder::Open(session, options.topic, options.decoding);
+  if (!opened.ok()) return session.Fail(opened.error());
+  ReportingDecoder& decoder = **opened;
+  const bool as_json = options.json || session.json();
+  const auto print = [&](std::ostream& out, std::string_view topic, int32_t partition, const client::RecordCursor& record) {
+    const DecodedRecord& decoded = decoder.Decode(partition, record);
+    if (as_json) out << RecordJson(topic, partition, record, SIZE_MAX, decoded) << "\n";
+    else format->Print(out, topic, partition, record, decoded);
+  };
+  if (options.group.empty()) return decoder.Finish(ConsumeAlone(session, options, *starts, print));
+  return decoder.Finish(ConsumeInGroup(session, {.group = options.group,
+                                                 .topic = options.topic,
+                                                 .rack = options.rack,
+                                                 .start = *starts->others,
+                                                 .start_option = options.start_option,
+                                                 .count = options.count,
+                                                 .until_end = options.until_end,
+                                                 .print = print}));
 }
 
 }  // namespace
@@ -195,9 +203,9 @@ void AddConsumeCommand(Command app, Session& session) {
       .Excludes(from);
   command.AddOption("-n,--count", options->count, "Exit after this many records; default: no limit");
   command.AddFlag("--until-end", options->until_end, "Exit at the current end offsets instead of waiting for new records");
-  const Option format =
-      command.AddOption("-f,--format", options->format,
-                        "Output template: %t topic, %p partition, %o offset, %k key, %v value, %h headers, %d timestamp, %s value size");
+  const Option format = command.AddOption(
+      "-f,--format", options->format,
+      "Output template: %t topic, %p partition, %o offset, %k key, %v value, %h headers, %d timestamp, %s value size, %S subject");
   command.AddFlag("--json", options->json, "Print one JSON object per record, as -o json does").Excludes(format);
   command
       .AddOption("-g,--group", options->group,
@@ -214,6 +222,7 @@ void AddConsumeCommand(Command app, Session& session) {
         .value = static_cast<int>(client::IsolationLevel::kReadUncommitted),
         .kafka_names = {"read_uncommitted"}}},
       "Isolation level: read-committed, or read-uncommitted, which includes open and aborted transactions");
+  AddDecodeFlags(command, options->decoding);
   command.SetFooter(
       "With --group, a record is committed once the next program has read it from the pipe, or once it is written to anything else.\n"
       "That does not mean that it was processed. If that program dies, the record it was working on and all that it has buffered\n"

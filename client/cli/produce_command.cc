@@ -14,6 +14,7 @@
 #include "client/cli/files.h"
 #include "client/cli/health_hints.h"
 #include "client/cli/produce_outcome.h"
+#include "client/cli/schema_options.h"
 #include "client/cli/session.h"
 #include "client/cli/usage_errors.h"
 #include "client/cpp/producer.h"
@@ -45,6 +46,7 @@ struct ProduceOptions {
   std::optional<client::Fence> fence;
   std::string delay;
   std::string not_before;
+  EncodeFlags encoding;
 };
 
 // How lines become records.
@@ -57,6 +59,7 @@ struct LineForm {
   // At most one of them, for the header flotilla-not-before.
   std::optional<Duration> delay = {};
   std::optional<int64_t> not_before_ms = {};
+  schemas::RecordEncoder encoder = {};
 };
 
 client::Error Unusable(std::string message) {
@@ -82,14 +85,14 @@ client::Result<LineForm> LineFormOf(const ProduceOptions& options) {
 
 // People leave blank lines behind and between what they write. Without keys each is a record with an empty value.
 bool IsLeftOut(std::string_view line, const LineForm& form) {
-  if (form.jsonl) return line.find_first_not_of(" \t\r") == std::string_view::npos;
+  if (form.jsonl || form.encoder.parts().value) return line.find_first_not_of(" \t\r") == std::string_view::npos;
   if (form.key_delimiter.empty() || form.raw) return false;
   return line.find_first_not_of(" \t") == std::string_view::npos && line.find(form.key_delimiter) == std::string_view::npos;
 }
 
 client::Result<OwnedRecord> RecordOf(std::string_view line, const LineForm& form) {
   if (form.jsonl) {
-    client::Result<OwnedRecord> record = ParseRecordJson(line);
+    client::Result<OwnedRecord> record = ParseRecordJson(line, form.encoder.parts());
     if (record.ok() && form.repartition) record->partition.reset();
     return record;
   }
@@ -141,6 +144,7 @@ class LineSender {
   client::Error SendLine(std::string_view line, LineTag tag) {
     client::Result<OwnedRecord> record = RecordOf(line, form_);
     if (!record.ok()) return record.error();
+    if (client::Error error = form_.encoder.Encode(*record); !error.ok()) return Unusable(std::string(error.message()));
     std::vector<client::HeaderView> headers = headers_;
     for (const auto& [key, value] : record->headers) {
       headers.push_back({.key = key, .value = value ? std::string_view(*value) : std::string_view(), .value_is_null = !value});
@@ -225,9 +229,12 @@ client::Error CheckDelayWithinRetention(Session& session, const std::string& top
 }
 
 int Produce(Session& session, const ProduceOptions& options) {
+  if (!options.encoding.key_subject.empty() && !options.jsonl && options.key_delimiter.empty()) {
+    return session.FailUsage("--key-subject needs keys; add --key-delimiter or --jsonl");
+  }
   const auto linger = ParseDuration(options.linger);
   if (!linger) return session.FailUsage("--linger is '" + options.linger + "'; use a time such as 5ms");
-  const client::Result<LineForm> form = LineFormOf(options);
+  client::Result<LineForm> form = LineFormOf(options);
   if (!form.ok()) return session.Fail(form.error());
   std::vector<client::HeaderView> headers;
   for (const std::string& header : options.headers) {
@@ -240,6 +247,9 @@ int Produce(Session& session, const ProduceOptions& options) {
   std::replace(inputs.begin(), inputs.end(), std::string("-"), std::string());  // the standard input has no name
   if (const client::Error error = CheckInputs(inputs, options.raw); !error.ok()) return session.Fail(error);
   if (const client::Error error = CheckDelayWithinRetention(session, options.topic, *form); !error.ok()) return session.Fail(error);
+  const client::Result<schemas::RecordEncoder> encoder = OpenEncoder(session, options.encoding);
+  if (!encoder.ok()) return session.Fail(encoder.error());
+  form->encoder = *encoder;
   ProduceOutcome outcome(inputs);
   client::ProducerOptions producer_options{.topic = options.topic,
                                            .acks = options.acks,
@@ -255,7 +265,7 @@ int Produce(Session& session, const ProduceOptions& options) {
   if (!producer.ok()) return session.Fail(producer.error());
 
   LineSender sender(session, **producer, outcome, *form, options.partition, headers);
-  const client::Error input_error = SendInputs(session, inputs, {.raw = options.raw, .json = options.jsonl}, sender, outcome);
+  const client::Error input_error = SendInputs(session, inputs, {.raw = options.raw, .json = options.jsonl || encoder->parts().value}, sender, outcome);
   if (session.interrupted() && !(*producer)->Flush(kQuietWait).ok()) {
     session.Say("waiting for records that are not acknowledged; interrupt again to exit without knowing their outcome");
   }
@@ -300,6 +310,7 @@ void AddProduceCommand(Command app, Session& session) {
   command.AddChoice("--compression", options->compression, CodecChoices(), "Compression codec for batches: none, lz4 or zstd")
       .ValueName("CODEC");
   command.AddOption("--linger", options->linger, "How long a batch waits for more records");
+  AddEncodeFlags(command, options->encoding);
   command.OnParsed([&session, options] { session.action = [&session, options] { return Produce(session, *options); }; });
 }
 

@@ -21,12 +21,12 @@ namespace {
 
 using AddCommands = void (*)(Command, Session&);
 // In the order in which help shows them.
-constexpr AddCommands kCommands[] = {AddClusterCommands, AddNodeCommands,        AddTopicCommands,  AddPartitionCommands, AddGroupCommands,
-                                     AddQueueCommands,   AddTransactionCommands, AddProduceCommand, AddConsumeCommand,    AddKeyCommands,
-                                     AddLockCommands,    AddKvCommands,          AddPerfCommands,   AddConsoleCommand,    AddCallCommand,
-                                     AddCertCommands,    AddProfileCommands,     AddLoginCommands,  AddUserCommands,      AddAclCommands,
-                                     AddAuthCommands,    AddQuotaCommands,       AddMirrorCommands, AddBackupCommands,    AddTierCommands,
-                                     AddExportCommand,   AddCompletionCommand,   AddVersionCommand};
+constexpr AddCommands kCommands[] = {
+    AddClusterCommands,     AddNodeCommands,   AddTopicCommands,  AddPartitionCommands, AddGroupCommands, AddQueueCommands,
+    AddTransactionCommands, AddProduceCommand, AddConsumeCommand, AddSchemaCommands,    AddKeyCommands,   AddLockCommands,
+    AddKvCommands,          AddPerfCommands,   AddConsoleCommand, AddCallCommand,       AddCertCommands,  AddProfileCommands,
+    AddLoginCommands,       AddUserCommands,   AddAclCommands,    AddAuthCommands,      AddQuotaCommands, AddMirrorCommands,
+    AddBackupCommands,      AddTierCommands,   AddExportCommand,  AddCompletionCommand, AddVersionCommand};
 
 constexpr char kRootFooter[] =
     "The options above apply to every command, and can be given anywhere on the command line.\n"

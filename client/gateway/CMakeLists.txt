@@ -22,12 +22,14 @@ flotilla_library(
           net/status_server.cc
           net/tls_context.cc
           net/wait.cc
+          net/workers.cc
   PUBLIC flotilla_base flotilla_config_syntax flotilla_gateway_logging flotilla_metrics flotilla_tls
   PRIVATE Boost::headers OpenSSL::SSL)
 
 flotilla_library(
   flotilla_gateway_cluster
-  SOURCES cluster/caller.cc
+  SOURCES cluster/backend.cc
+          cluster/caller.cc
           cluster/cluster.cc
           cluster/gateway_registry.cc
           cluster/lagging_replicas.cc
@@ -38,6 +40,12 @@ flotilla_library(
           cluster/produce_streams.cc
   HEADERS messages
   PUBLIC flotilla_client flotilla_gateway_net flotilla_methods)
+
+flotilla_library(
+  flotilla_gateway_schemas
+  SOURCES schemas/local_registry.cc schemas/registry_log.cc schemas/schema_service.cc schemas/validation.cc
+  HEADERS light
+  PUBLIC flotilla_gateway_cluster flotilla_schemas)
 
 add_subdirectory(http)
 add_subdirectory(kafka/wire)
@@ -63,7 +71,7 @@ flotilla_library(
           kafka/sasl_handlers.cc kafka/sasl_messages.cc
 
   HEADERS light
-  PUBLIC flotilla_gateway_cluster flotilla_kafka_topic_configs flotilla_kafka_wire)
+  PUBLIC flotilla_gateway_schemas flotilla_kafka_topic_configs flotilla_kafka_wire)
 
 flotilla_library(
   flotilla_gateway_program

@@ -37,6 +37,7 @@ class ConfigLoader {
       CheckSecurity();
       CheckRelations();
       CheckHttp();
+      CheckSchemas();
     }
     if (!problems_.empty()) return Status(Reason::kInvalidArgument, problems_);
     return config_;
@@ -163,6 +164,13 @@ class ConfigLoader {
              "does not fit: http.max_body_size (" + config::FormatSize(own.body_bytes_max) + ") must not exceed http.request_memory (" +
                  config::FormatSize(own.request_memory_bytes) + ")");
     }
+  }
+
+  // Here, because the message for an invalid value would show the URL's password.
+  void CheckSchemas() {
+    Require("schemas.registry_ca", "schemas.registry_url");
+    const client::Error error = config_.schemas.remote.Check();
+    if (IsSet("schemas.registry_url") && !error.ok()) Reject("schemas.registry_url", "is invalid: " + std::string(error.message()));
   }
 
   void Require(const std::string& name, const std::string& needed) {

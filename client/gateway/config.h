@@ -11,6 +11,7 @@
 #include "client/gateway/http/settings.h"
 #include "client/gateway/kafka/settings.h"
 #include "client/gateway/net/tls_context.h"
+#include "client/gateway/schemas/schema_settings.h"
 #include "deploy/service/address.h"
 #include "storage/base/status.h"
 
@@ -40,6 +41,9 @@ struct GatewayConfig {
   // As it was written. LoadConfig derives http.allow_anonymous from it.
   std::optional<bool> http_allow_anonymous;
   web::Settings http;
+
+  SchemaSettings schemas;
+  std::string registry_ca_file;
 
   std::optional<config::Address> metrics_listen;
 };

@@ -6,6 +6,7 @@
 
 #include "client/cpp/client.h"
 #include "client/gateway/http/origin.h"
+#include "client/gateway/kafka/topic_creation.h"
 #include "client/text/text.h"
 #include "deploy/service/values.h"
 
@@ -129,6 +130,11 @@ Result<std::string> ParseListenerName(std::string_view text) {
   return cli::LowerCase(std::string(text));
 }
 
+Result<std::string> ParseSchemasTopic(std::string_view text) {
+  if (!kafka::IsLegalTopicName(text)) return BadValue("write a topic name of letters, digits and . _ -");
+  return std::string(text);
+}
+
 Result<std::string> ParseOrigin(const std::string& text) {
   const size_t scheme_end = text.find("://");
   if (scheme_end == std::string::npos || !IsMadeOf(text.substr(0, scheme_end), "+-.") || !IsMadeOf(text.substr(scheme_end + 3), ".-_:[]")) {
@@ -219,6 +225,11 @@ std::vector<Setting> SettingsOf(GatewayConfig& target) {
        "The replication factor when a client gives none: 1, 3 or 5. 0: the cluster's default."},
       {"topics.delete_immediately", BoolField(&own.delete_topics_immediately),
        "Whether DeleteTopics purges a topic at once, so that it cannot be restored."},
+
+      {"schemas.topic", ParsedField(&target.schemas.topic, target.schemas.topic, &ParseSchemasTopic), "The topic of the schema registry."},
+      {"schemas.registry_url", TextField(&target.schemas.remote.url),
+       "Another registry to decode and validate with; the gateway then serves none. It may have USER:PASSWORD@. Default: none."},
+      {"schemas.registry_ca", TextField(&target.registry_ca_file), "The CA certificate of schemas.registry_url. Default: the system's."},
 
       {"groups.initial_rebalance_delay", DurationField(&own.initial_rebalance_delay, seconds(0), minutes(1)),
        "How long an empty classic group waits for more members."},

@@ -11,6 +11,8 @@ namespace {
 
 // Enough for several scrapers and probes.
 constexpr size_t kStatusConnectionsMax = 64;
+// Ends before the request timeout of a Kafka client whose records wait for their validation.
+constexpr Duration kSchemaTimeoutMax = std::chrono::seconds(20);
 constexpr Duration kClusterKeysInterval = std::chrono::milliseconds(250);
 
 Result<client::ClientOptions> ClientOptionsOf(const GatewayConfig& settings) {
@@ -52,7 +54,11 @@ void CollectRackBytes(http::MetricWriter& writer, const NodeRacks& racks) {
 
 Result<std::unique_ptr<Gateway>> Gateway::Open(EventLoop& loop, const GatewayConfig& settings) {
   FLOTILLA_ASSIGN_OR_RETURN(client::ClientOptions client_options, ClientOptionsOf(settings));
-  std::unique_ptr<Gateway> opened(new Gateway(loop, settings, std::move(client_options)));
+  GatewayConfig complete = settings;
+  if (!settings.registry_ca_file.empty()) {
+    FLOTILLA_ASSIGN_OR_RETURN(complete.schemas.remote.ca_certificates, ReadTextFile(settings.registry_ca_file));
+  }
+  std::unique_ptr<Gateway> opened(new Gateway(loop, std::move(complete), std::move(client_options)));
   FLOTILLA_RETURN_IF_ERROR(opened->WatchClusterKeys());
   FLOTILLA_RETURN_IF_ERROR(opened->OpenListeners());
   return opened;
@@ -65,8 +71,9 @@ Gateway::Gateway(EventLoop& loop, GatewayConfig settings, client::ClientOptions 
       nodes_(loop, *client_, config_.rack),
       cluster_(loop, nodes_),
       metadata_(loop, cluster_),
-      http_backend_(loop, cluster_, metadata_),
-      http_authenticator_(loop, config_.http, http_backend_),
+      backend_(loop, cluster_, metadata_),
+      schemas_(loop, backend_, config_.schemas, std::min(config_.http.request_timeout, kSchemaTimeoutMax)),
+      http_authenticator_(loop, config_.http, backend_),
       pages_({static_cast<http::MetricSource*>(this)}, {static_cast<http::ReadinessSource*>(this)}),
       status_server_(loop, pages_) {}
 
@@ -157,16 +164,17 @@ Task<void> Gateway::Serve(const ServiceManager& manager, std::ostream& out) {
   TaskGroup listeners(loop_);
   if (kafka_listener_ != nullptr) {
     const kafka::Services services{
-        .loop = loop_, .settings = config_.kafka, .cluster = cluster_, .metadata = metadata_, .gateways = *registry_};
+        .loop = loop_, .settings = config_.kafka, .cluster = cluster_, .metadata = metadata_, .gateways = *registry_, .schemas = schemas_};
     kafka_server_ = std::make_unique<kafka::Server>(services, kafka::AllHandlers());
     listeners.Spawn(kafka_listener_->Run(*kafka_server_, stop));
   }
   if (http_listener_ != nullptr) listeners.Spawn(ServeHttp());
   co_await listeners.Join();
+  co_await schemas_.Drain();
 }
 
 Task<void> Gateway::ServeHttp() {
-  http_server_ = std::make_unique<web::Server>(loop_, config_.http, http_backend_, http_authenticator_);
+  http_server_ = std::make_unique<web::Server>(loop_, config_.http, backend_, schemas_, http_authenticator_);
   web::Server& server = *http_server_;
   Listener& listener = *http_listener_;
   const std::stop_token stop = stop_.get_token();

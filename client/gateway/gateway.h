@@ -51,7 +51,8 @@ class Gateway final : private http::MetricSource, private http::ReadinessSource 
   NodePool nodes_;
   Cluster cluster_;
   MetadataCache metadata_;
-  web::ClusterBackend http_backend_;
+  ClusterBackend backend_;
+  SchemaService schemas_;
   web::ClusterAuthenticator http_authenticator_;
   const http::Pages pages_;
   StatusServer status_server_;

@@ -38,7 +38,8 @@ class SchemaParser {
     }
     for (const Reference& reference : source.references) {
       if (!names_.insert(reference.name).second) continue;
-      if (names_.size() > kReferencesMax) return kSchemaTooLarge("the schema has more than " + std::to_string(kReferencesMax) + " references");
+      if (names_.size() > kReferencesMax)
+        return kSchemaTooLarge("the schema has more than " + std::to_string(kReferencesMax) + " references");
       const std::string where = "reference " + Quoted(reference.name);
       const client::Result<Source> other = fetch_(reference);
       if (other.error().code() == client::ErrorCode::kNotFound) return kInvalidSchema(where + ": " + std::string(other.error().message()));

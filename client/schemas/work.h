@@ -12,6 +12,7 @@
 #include "client/schemas/errors.h"
 #include "client/schemas/limits.h"
 #include "client/text/text.h"
+#include "storage/base/text.h"
 
 namespace flotilla::schemas {
 
@@ -63,6 +64,13 @@ inline constexpr char kTooDeep[] = "the values are nested too deeply";
 inline constexpr char kTooLarge[] = "the JSON would be too large for a record of this size";
 inline constexpr char kTooComplexToCheck[] = "the value takes too long to check against this schema";
 inline constexpr char kTooComplexToCompare[] = "the schemas are too complex to compare";
+
+// Of 16 bytes.
+inline std::string UuidText(std::string_view bytes) {
+  std::string text = ToHex(bytes);
+  for (const size_t dash : {8, 13, 18, 23}) text.insert(dash, "-");
+  return text;
+}
 
 // The shortest digits that read back as the same number. JSON has no NaN or infinity, so they become strings.
 template <typename Number>

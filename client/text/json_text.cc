@@ -13,6 +13,9 @@
 namespace flotilla::cli {
 namespace {
 
+constexpr std::string_view kEscapeLetters = "\"\\/bfnrt";
+constexpr std::string_view kEscapedCharacters = "\"\\/\b\f\n\r\t";
+
 bool IsJsonSpace(char c) { return c == ' ' || c == '\t' || c == '\r' || c == '\n'; }
 
 // The code unit of the \uXXXX that `text` begins with.
@@ -156,6 +159,20 @@ std::optional<std::string_view> JsonItems::Next() {
   return item.empty() ? std::nullopt : std::optional(item);
 }
 
+void AppendJsonString(std::string_view text, std::string& json) {
+  json += '"';
+  size_t copied = 0;
+  for (size_t i = 0; i < text.size(); ++i) {
+    const char c = text[i];
+    if (static_cast<unsigned char>(c) >= 0x20 && c != '"' && c != '\\') continue;
+    json.append(text, copied, i - copied).append(1, '\\');
+    copied = i + 1;
+    const size_t index = kEscapedCharacters.find(c);
+    json += index == std::string_view::npos ? "u00" + ToHex(c) : std::string(1, kEscapeLetters[index]);
+  }
+  json.append(text, copied).append(1, '"');
+}
+
 std::string DecodeJsonString(std::string_view json) {
   std::string_view rest = json.substr(1, json.size() - 2);
   std::string text;
@@ -169,11 +186,9 @@ std::string DecodeJsonString(std::string_view json) {
 }
 
 size_t AppendJsonEscape(std::string_view text, std::string& out) {
-  constexpr std::string_view kLetters = "\"\\/bfnrt";
-  constexpr std::string_view kCharacters = "\"\\/\b\f\n\r\t";
   if (text.size() < 2) return 0;
-  if (const size_t index = kLetters.find(text[1]); index != std::string_view::npos) {
-    out += kCharacters[index];
+  if (const size_t index = kEscapeLetters.find(text[1]); index != std::string_view::npos) {
+    out += kEscapedCharacters[index];
     return 2;
   }
   const std::optional<uint32_t> unit = CodeUnitOf(text);

@@ -32,6 +32,8 @@ class JsonItems {
   std::string_view rest_;
 };
 
+// Appends UTF-8 `text` in quotes.
+void AppendJsonString(std::string_view text, std::string& json);
 // `json` is a valid string with its quotes.
 std::string DecodeJsonString(std::string_view json);
 // Decodes the escape sequence that `text` begins with, and returns its size. 0: it is invalid, and nothing was appended.

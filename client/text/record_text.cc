@@ -1,8 +1,8 @@
 #include "client/text/record_text.h"
 
 #include <algorithm>
+#include <bit>
 #include <limits>
-#include <nlohmann/json.hpp>
 #include <ostream>
 
 #include "client/text/json_text.h"
@@ -12,21 +12,57 @@
 namespace flotilla::cli {
 namespace {
 
-using Json = nlohmann::ordered_json;
-
 client::Error Invalid(std::string message) {
   return client::Error(client::ErrorCode::kInvalidArgument, "USAGE", client::Retry::kNever, std::move(message));
 }
 
-// Sets `truncated` if it cuts the bytes.
-Json BytesJson(const std::optional<std::string_view>& bytes, size_t truncate_bytes, bool* truncated) {
-  if (!bytes) return nullptr;
-  size_t size = std::min(bytes->size(), truncate_bytes);
-  if (size < bytes->size()) *truncated = true;
-  if (!IsUtf8(*bytes)) return {{"base64", ToBase64(bytes->substr(0, size))}};
-  while (size < bytes->size() && static_cast<unsigned char>((*bytes)[size]) >> 6 == 2) --size;  // a continuation byte
-  return std::string(bytes->substr(0, size));
+std::optional<int64_t> IntegerOfHeader(const client::HeaderView& header, const DecodedRecord& decoded) {
+  const bool is_integer = std::ranges::find(decoded.integer_headers, header.key) != decoded.integer_headers.end();
+  return is_integer ? IntegerOfBytes(header.value) : std::nullopt;
 }
+
+struct RecordJsonWriter {
+  void Text(std::string_view text) { AppendJsonString(IsUtf8(text) ? std::string(text) : Excerpt(text, text.size()), json); }
+
+  void Bytes(std::optional<std::string_view> bytes) {
+    if (!bytes) return void(json += "null");
+    size_t size = std::min(bytes->size(), truncate_bytes);
+    truncated = truncated || size < bytes->size();
+    if (!IsUtf8(*bytes)) return void(json.append(R"({"base64":")").append(ToBase64(bytes->substr(0, size))).append("\"}"));
+    while (size < bytes->size() && static_cast<unsigned char>((*bytes)[size]) >> 6 == 2) --size;  // a continuation byte
+    AppendJsonString(bytes->substr(0, size), json);
+  }
+
+  void Part(std::string_view name, std::optional<std::string_view> bytes, const DecodedPart& decoded) {
+    const bool is_cut = !decoded.schema.empty() && decoded.json.size() > truncate_bytes;
+    json.append(",\"").append(name).append("\":");
+    if (decoded.json.empty() || is_cut) Bytes(is_cut ? decoded.json : bytes);
+    else json += decoded.json;
+    if (!decoded.schema.empty()) {
+      json.append(",\"").append(name).append("_schema\":{").append(decoded.schema).append(is_cut ? R"(,"truncated":true})" : "}");
+    }
+    if (decoded.error.empty()) return;
+    json.append(",\"").append(name).append("_error\":");
+    Text(decoded.error);
+  }
+
+  void Headers(const client::RecordCursor& record, const DecodedRecord& decoded) {
+    json += '[';
+    for (const client::HeaderView& header : record.Headers()) {
+      json += json.back() == '[' ? R"({"key":)" : R"(,{"key":)";
+      Text(header.key);
+      json += R"(,"value":)";
+      if (const std::optional<int64_t> number = IntegerOfHeader(header, decoded)) json += std::to_string(*number);
+      else Bytes(header.value_is_null ? std::nullopt : std::optional(header.value));
+      json += '}';
+    }
+    json += ']';
+  }
+
+  size_t truncate_bytes = SIZE_MAX;
+  std::string json = {};
+  bool truncated = false;
+};
 
 // --- Parsing. These functions take valid JSON.
 
@@ -112,19 +148,17 @@ client::Error CheckJsonObject(std::string_view line) {
   return Invalid("invalid JSON from character " + std::to_string(error->position + 1) + " on: " + Excerpt(line.substr(error->position)));
 }
 
-Json HeaderArray(const client::RecordCursor& record, size_t truncate_bytes, bool* truncated) {
-  Json headers = Json::array();
-  for (const client::HeaderView& header : record.Headers()) {
-    headers.push_back({{"key", std::string(header.key)},
-                       {"value", header.value_is_null ? Json(nullptr) : BytesJson(header.value, truncate_bytes, truncated)}});
-  }
-  return headers;
-}
-
 }  // namespace
 
+std::optional<int64_t> IntegerOfBytes(std::string_view bytes) {
+  if (bytes.size() > 8 || !std::has_single_bit(bytes.size())) return std::nullopt;
+  uint64_t number = (bytes.front() & 0x80) != 0 ? UINT64_MAX : 0;
+  for (const char byte : bytes) number = number << 8U | static_cast<unsigned char>(byte);
+  return static_cast<int64_t>(number);
+}
+
 client::Result<RecordFormat> RecordFormat::Parse(std::string_view text) {
-  constexpr std::string_view kVerbs = "tpokvhds";
+  constexpr std::string_view kVerbs = "tpokvhdsS";
   RecordFormat format;
   std::string literal;
   const auto end_literal = [&] {
@@ -142,28 +176,31 @@ client::Result<RecordFormat> RecordFormat::Parse(std::string_view text) {
       end_literal();
       format.pieces_.push_back({.verb = verb});
     } else {
-      return Invalid(std::string("the format has %") + verb + "; there are %t %p %o %k %v %h %d %s and %%");
+      return Invalid(std::string("the format has %") + verb + "; there are %t %p %o %k %v %h %d %s %S and %%");
     }
   }
   end_literal();
   return format;
 }
 
-void RecordFormat::Print(std::ostream& out, std::string_view topic, int32_t partition, const client::RecordCursor& record) const {
+void RecordFormat::Print(std::ostream& out, std::string_view topic, int32_t partition, const client::RecordCursor& record,
+                         const DecodedRecord& decoded) const {
   for (const Piece& piece : pieces_) {
     switch (piece.verb) {
       case 't': out << topic; break;
       case 'p': out << partition; break;
       case 'o': out << record.offset(); break;
-      case 'k': out << record.key().value_or(""); break;
-      case 'v': out << record.value().value_or(""); break;
+      case 'k': out << (decoded.key.json.empty() ? record.key().value_or("") : decoded.key.json); break;
+      case 'v': out << (decoded.value.json.empty() ? record.value().value_or("") : decoded.value.json); break;
+      case 'S': out << decoded.value.subject; break;
       case 'd': out << TimeText(record.timestamp_ms()); break;
       case 's': out << record.value().value_or("").size(); break;
       case 'h': {
         const char* comma = "";
         for (const client::HeaderView& header : record.Headers()) {
           out << comma << header.key;
-          if (!header.value_is_null) out << "=" << header.value;
+          if (const std::optional<int64_t> number = IntegerOfHeader(header, decoded)) out << "=" << *number;
+          else if (!header.value_is_null) out << "=" << header.value;
           comma = ",";
         }
         break;
@@ -173,26 +210,31 @@ void RecordFormat::Print(std::ostream& out, std::string_view topic, int32_t part
   }
 }
 
-std::string RecordJson(std::string_view topic, int32_t partition, const client::RecordCursor& record, size_t truncate_bytes) {
-  bool truncated = false;
-  Json json = {
-      {"topic", std::string(topic)}, {"partition", partition}, {"offset", record.offset()}, {"timestamp_ms", record.timestamp_ms()}};
-  json["key"] = BytesJson(record.key(), truncate_bytes, &truncated);
-  json["value"] = BytesJson(record.value(), truncate_bytes, &truncated);
-  if (record.headers_count() > 0) json["headers"] = HeaderArray(record, truncate_bytes, &truncated);
-  if (truncated) {
-    json["truncated"] = true;
-    json["value_size"] = record.value().value_or("").size();
+std::string RecordJson(std::string_view topic, int32_t partition, const client::RecordCursor& record, size_t truncate_bytes,
+                       const DecodedRecord& decoded) {
+  RecordJsonWriter writer{.truncate_bytes = truncate_bytes, .json = R"({"topic":)"};
+  std::string& json = writer.json;
+  writer.Text(topic);
+  json.append(R"(,"partition":)").append(std::to_string(partition)).append(R"(,"offset":)").append(std::to_string(record.offset()));
+  json.append(R"(,"timestamp_ms":)").append(std::to_string(record.timestamp_ms()));
+  writer.Part("key", record.key(), decoded.key);
+  writer.Part("value", record.value(), decoded.value);
+  if (record.headers_count() > 0) {
+    json += R"(,"headers":)";
+    writer.Headers(record, decoded);
   }
-  return EscapeLineSeparators(json.dump(-1, ' ', false, Json::error_handler_t::replace));
+  if (writer.truncated) json.append(R"(,"truncated":true,"value_size":)").append(std::to_string(record.value().value_or("").size()));
+  json += '}';
+  return EscapeLineSeparators(std::move(json));
 }
 
 std::string HeadersJson(const client::RecordCursor& record) {
-  bool truncated = false;
-  return HeaderArray(record, SIZE_MAX, &truncated).dump(-1, ' ', false, Json::error_handler_t::replace);
+  RecordJsonWriter writer;
+  writer.Headers(record, {});
+  return writer.json;
 }
 
-client::Result<OwnedRecord> ParseRecordJson(std::string_view line) {
+client::Result<OwnedRecord> ParseRecordJson(std::string_view line, JsonParts to_encode) {
   if (client::Error error = CheckJsonObject(line); !error.ok()) return error;
   OwnedRecord record;
   bool has_offset = false;
@@ -200,9 +242,15 @@ client::Result<OwnedRecord> ParseRecordJson(std::string_view line) {
     const std::string name = DecodeJsonString(*quoted_name);
     const std::string_view field = items.Next().value_or("");
     if (name == "key" || name == "value") {
-      auto bytes = BytesFrom(field);
+      const bool stays_json = (name == "key" ? to_encode.key : to_encode.value) && field != "null";
+      auto bytes = stays_json ? std::optional(std::string(field)) : BytesFrom(field);
       if (!bytes.ok()) return bytes.error();
       (name == "key" ? record.key : record.value) = *std::move(bytes);
+    } else if (name == "key_schema" || name == "value_schema") {
+      if (!(name == "key_schema" ? to_encode.key : to_encode.value))
+        return Invalid("it has " + name + ", so it was decoded; name a subject to encode it");
+    } else if (name == "key_error" || name == "value_error") {
+      if (name == "key_error" ? to_encode.key : to_encode.value) return Invalid("it has " + name + ", so it is not decoded JSON");
     } else if (name == "headers") {
       record.headers.clear();
       if (client::Error error = TakeHeaders(field, &record); !error.ok()) return error;

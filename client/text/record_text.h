@@ -11,6 +11,7 @@
 #include <cstdint>
 #include <iosfwd>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -20,12 +21,31 @@
 
 namespace flotilla::cli {
 
+// A key or value as a schema, or as an integer, shows it.
+struct DecodedPart {
+  std::string json;  // empty: the bytes are shown
+  // The members of the object that describes the schema: "\"id\":7". Empty: there is none.
+  std::string schema;
+  std::string subject;  // "orders-value/2"
+  std::string error;    // why it could not be decoded
+};
+
+struct DecodedRecord {
+  DecodedPart key;
+  DecodedPart value;
+  std::span<const std::string> integer_headers;
+};
+
+// A signed big-endian integer, as Kafka's serializers write it. Nothing: it does not have 1, 2, 4 or 8 bytes.
+std::optional<int64_t> IntegerOfBytes(std::string_view bytes);
+
 class RecordFormat {
  public:
   // %t topic, %p partition, %o offset, %k key, %v value, %h headers (key=value,...; only the key if the value is null), %d time,
-  // %s size of the value in bytes, %% a percent sign; escapes as in Unescape.
+  // %s size of the value in bytes, %S its subject and version, %% a percent sign; escapes as in Unescape.
   static client::Result<RecordFormat> Parse(std::string_view format);
-  void Print(std::ostream& out, std::string_view topic, int32_t partition, const client::RecordCursor& record) const;
+  void Print(std::ostream& out, std::string_view topic, int32_t partition, const client::RecordCursor& record,
+             const DecodedRecord& decoded = {}) const;
 
  private:
   struct Piece {
@@ -37,7 +57,8 @@ class RecordFormat {
 
 // Without a newline. A key, value or header value longer than `truncate_bytes` is cut, text at a character boundary, and the object gains
 // "truncated":true and "value_size".
-std::string RecordJson(std::string_view topic, int32_t partition, const client::RecordCursor& record, size_t truncate_bytes = SIZE_MAX);
+std::string RecordJson(std::string_view topic, int32_t partition, const client::RecordCursor& record, size_t truncate_bytes = SIZE_MAX,
+                       const DecodedRecord& decoded = {});
 // The array "headers" of that object.
 std::string HeadersJson(const client::RecordCursor& record);
 
@@ -49,8 +70,12 @@ struct OwnedRecord {
   std::optional<int64_t> timestamp_ms;
   std::optional<int32_t> partition;
 };
+struct JsonParts {
+  bool key = false;
+  bool value = false;
+};
 // An object as RecordJson makes it; topic and offset are ignored, a value that is neither a string nor {"base64": ..} is stored
-// as its text stands there, digit for digit. INVALID_ARGUMENT.
-client::Result<OwnedRecord> ParseRecordJson(std::string_view line);
+// as its text stands there, digit for digit. So is any part in `to_encode`, unless it is null. INVALID_ARGUMENT.
+client::Result<OwnedRecord> ParseRecordJson(std::string_view line, JsonParts to_encode = {});
 
 }  // namespace flotilla::cli

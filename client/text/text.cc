@@ -288,6 +288,21 @@ std::string Unescape(std::string_view text) {
   return out;
 }
 
+std::optional<std::string> PercentDecoded(std::string_view text, char plus) {
+  std::string decoded;
+  for (size_t i = 0; i < text.size(); ++i) {
+    if (text[i] != '%') {
+      decoded += text[i] == '+' ? plus : text[i];
+      continue;
+    }
+    const std::optional<std::string> byte = text.size() - i < 3 ? std::nullopt : FromHex(text.substr(i + 1, 2));
+    if (!byte) return std::nullopt;
+    decoded += *byte;
+    i += 2;
+  }
+  return decoded;
+}
+
 std::string LowerCase(std::string text) {
   for (char& c : text) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
   return text;

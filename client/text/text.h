@@ -43,6 +43,9 @@ std::string Excerpt(std::string_view line, size_t bytes_max = 80);
 // \n, \t, \r, \0, \\ and \xHH become what they mean.
 std::string Unescape(std::string_view text);
 
+// Nothing: a malformed escape. `plus` is what "+" stands for.
+std::optional<std::string> PercentDecoded(std::string_view text, char plus = '+');
+
 // For ASCII letters only.
 std::string LowerCase(std::string text);
 std::string TrimSpace(std::string_view text);

@@ -31,6 +31,7 @@ uint32_t LevelOf(std::string_view name, std::string_view value) {
   if (name == kDeadLettersOfSetting) return feature::kQueues.level;
   if (IsTieringSetting(name)) return feature::kTieredStorage.level;
   if (name == "balance_on_join" || name.starts_with("replace_")) return feature::kSelfHealing.level;
+  if (name == "schema_validation") return feature::kSchemaValidation.level;
   if (name == "revision_min") return feature::kRevisionMin.level;
   if (name.ends_with("compaction_lag_ms_min") || name.ends_with("compaction_lag_ms_max") || name.ends_with(kTimestampBehindMax)) {
     return feature::kCompactionLag.level;

@@ -205,6 +205,14 @@ constexpr std::array kKeys = {
               .max = 9'000'000'000'000'000,  // below 2^53, which JSON and JavaScript keep exact
               .doc = "New fencing tokens and key revisions are larger than this. A restore or a promotion raises it to the time in "
                      "microseconds. Lowering it does not lower them."},
+    ConfigKey{.name = "schema_validation",
+              .scope = ConfigScope::kTopic,
+              .type = ConfigType::kChoice,
+              .default_value = "off",
+              .choices = "id|off|payload",
+              .topic_only = true,
+              .doc = "What gateways check in the records of Kafka and HTTP clients. id: the schema id belongs to the topic's subject. "
+                     "payload: the record also decodes by that schema. Native producers bypass it. There is no cluster setting."},
     ConfigKey{.name = kTierClaimSetting,
               .scope = ConfigScope::kCluster,
               .type = ConfigType::kInteger,

@@ -1,4 +1,4 @@
-# Only programs that contact a provider link libcurl.
+# Only programs that contact a provider or a schema registry link libcurl.
 find_library(FLOTILLA_JOSE jose REQUIRED)       # libjose-dev
 find_library(FLOTILLA_JANSSON jansson REQUIRED) # libjansson-dev
 flotilla_library(

@@ -1,4 +1,4 @@
-// Requests to providers, with libcurl.
+// Requests to identity providers and schema registries, with libcurl.
 #pragma once
 
 #include <functional>
@@ -7,7 +7,7 @@
 
 namespace flotilla::oidc {
 
-// A request ends after 5 seconds, or within a second once `cancelled` returns true.
+// A request ends after its timeout, or within a second once `cancelled` returns true.
 Http CurlHttp(std::function<bool()> cancelled);
 
 }  // namespace flotilla::oidc

@@ -6,6 +6,7 @@
 #include <string>
 #include <string_view>
 
+#include "storage/base/clock.h"
 #include "storage/base/status.h"
 #include "storage/oidc/json.h"
 
@@ -17,6 +18,12 @@ struct HttpRequest {
   std::string form = {};             // not empty: a POST
   // `url` is a path on the Kubernetes API server of this pod, whose service account makes the request.
   bool to_kubernetes = false;
+  // For other APIs than a provider's.
+  std::string method = {};
+  std::string json = {};  // the body
+  std::string authorization = {};
+  size_t response_bytes_max = size_t{1} << 20;
+  Duration timeout = std::chrono::seconds(5);
 };
 struct HttpResponse {
   int status = 0;

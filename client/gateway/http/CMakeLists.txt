@@ -2,15 +2,16 @@
 
 flotilla_library(
   flotilla_gateway_http_base
-  SOURCES backend.cc charset.cc errors.cc message.cc
+  SOURCES charset.cc errors.cc message.cc
   HEADERS light
-  PUBLIC flotilla_gateway_cluster flotilla_text)
+  PUBLIC flotilla_gateway_schemas flotilla_text)
 
 # The plain routes.
 flotilla_library(
   flotilla_gateway_http_records
   SOURCES cursor.cc
           event_stream.cc
+          field_filter.cc
           produce_plan.cc
           produce_queue.cc
           produce_route.cc
@@ -21,6 +22,7 @@ flotilla_library(
           read_scan.cc
           record_openapi.cc
           record_parameters.cc
+          record_renderer.cc
           record_routes.cc
           record_support.cc
           text_search.cc
@@ -56,6 +58,7 @@ flotilla_library(
           connection.cc
           openapi.cc
           origin.cc
+          registry_route.cc
           request_parser.cc
           router.cc
           server.cc

@@ -10,8 +10,8 @@
 #include <optional>
 #include <string>
 
+#include "client/gateway/cluster/backend.h"
 #include "client/gateway/http/authenticator.h"
-#include "client/gateway/http/backend.h"
 #include "client/gateway/http/settings.h"
 
 namespace flotilla::v1 {

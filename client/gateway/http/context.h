@@ -2,10 +2,11 @@
 // the router sends that error. Event loop thread only.
 #pragma once
 
-#include "client/gateway/http/backend.h"
+#include "client/gateway/cluster/backend.h"
 #include "client/gateway/http/message.h"
 #include "client/gateway/http/settings.h"
 #include "client/gateway/net/memory_budget.h"
+#include "client/gateway/schemas/schema_service.h"
 
 namespace flotilla::gateway::web {
 
@@ -14,6 +15,7 @@ struct Services {
   EventLoop& loop;
   const Settings& settings;
   Backend& backend;
+  SchemaService& schemas;
   // A route reserves what it buffers before it reads from the nodes.
   MemoryBudget& response_memory;
 };

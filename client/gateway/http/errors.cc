@@ -61,6 +61,8 @@ constexpr auto kReasonRows = std::to_array<ErrorRow>({
     {"ORIGIN_NOT_ALLOWED", 403, "Add the origin to the gateway's http.cors_origins. A proxy must pass on the Host header."},
     {"KEY_NOT_FOUND", 404, "The key was never written, or a tombstone deleted it. Percent-encode special characters."},
     {"RECORD_NOT_FOUND", 404, "Retention or compaction may have deleted the record. See the offsets: flotilla partition list TOPIC"},
+    {"INVALID_RECORD", 0, "Compare the record with its schema: flotilla schema get SUBJECT"},
+    {"SUBJECT_NOT_FOUND", 0, "List the subjects: flotilla schema list"},
     {"TOPIC_NOT_FOUND", 0, "Create it: flotilla topic create NAME"},
     {"TOPIC_EXISTS", 0, "Use the existing topic, or choose another name."},
     {"PARTITION_NOT_FOUND", 0, "List the partitions: flotilla partition list TOPIC"},

@@ -7,8 +7,8 @@
 #include "client/gateway/http/errors.h"
 #include "client/gateway/http/read_ranges.h"
 #include "client/gateway/http/record_limits.h"
+#include "client/gateway/http/record_renderer.h"
 #include "client/gateway/http/record_support.h"
-#include "client/text/record_text.h"
 
 namespace flotilla::gateway::web {
 namespace {
@@ -19,7 +19,12 @@ constexpr Duration kStreamBackoff = std::chrono::milliseconds(100);
 class EventStream {
  public:
   EventStream(const Services& services, Context& context, const ReadQuery& query, const ReadRanges& resolved)
-      : services_(services), context_(context), query_(query), topic_id_(resolved.topic_id), records_left_(query.limit) {
+      : services_(services),
+        context_(context),
+        query_(query),
+        topic_id_(resolved.topic_id),
+        renderer_(query.topic, query.format, query.filter),
+        records_left_(query.limit) {
     for (const ReadRange& range : resolved.ranges) cursor_.emplace(range.partition, range.begin);
   }
 
@@ -129,10 +134,12 @@ class EventStream {
     for (const client::BatchView& batch : read.result.batches) bytes += batch.records.size();
     const MemoryBudget::Reservation held = services_.response_memory.Take(bytes);
     client::RecordCursor record(read.result);
-    while (IsWanted() && record.Next()) {
-      cursor_[read.partition] = record.offset() + 1;
-      if (query_.filter.Matches(record)) AppendRecord(read.partition, record);
-      if (events_.size() < kStreamPollBytes) continue;
+    co_await renderer_.Prepare(services_, context_.caller, read.result);
+    while (true) {
+      bool has_more = false;
+      const Task<void> render = renderer_.Run(services_, [&] { has_more = AppendRecords(read.partition, record); });
+      co_await render;
+      if (!has_more) break;
       co_await Flush();
       co_await Yield(services_.loop);
     }
@@ -141,10 +148,20 @@ class EventStream {
     co_return client::Error();
   }
 
+  // True: it has stopped for the events to be sent.
+  bool AppendRecords(int32_t partition, client::RecordCursor& record) {
+    while (IsWanted() && record.Next()) {
+      cursor_[partition] = record.offset() + 1;
+      if (renderer_.Select(record)) AppendRecord(partition, record);
+      if (events_.size() >= kStreamPollBytes || renderer_.is_job_full()) return true;
+    }
+    return false;
+  }
+
   void AppendRecord(int32_t partition, const client::RecordCursor& record) {
     if (cursor_.size() <= kStreamIdPartitionsMax) events_ += "id: " + CursorText(cursor_) + "\n";
     else event_without_id_ = events_.size();
-    events_.append("data: ").append(cli::RecordJson(query_.topic, partition, record, query_.truncate_bytes)).append("\n\n");
+    events_.append("data: ").append(renderer_.Json(partition, record)).append("\n\n");
     --records_left_;
   }
 
@@ -163,6 +180,7 @@ class EventStream {
   Context& context_;
   const ReadQuery& query_;
   const std::string topic_id_;
+  RecordRenderer renderer_;
 
   // After the records that are sent or in `events_`.
   Cursor cursor_;

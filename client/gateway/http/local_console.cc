@@ -34,7 +34,8 @@ class LocalConsole::State {
         metadata_(loop_, cluster_),
         backend_(loop_, cluster_, metadata_),
         authenticator_(tls::SecretBytes),
-        server_(loop_, settings_, backend_, authenticator_) {}
+        schemas_(loop_, backend_, options_.schemas, options_.request_timeout),
+        server_(loop_, settings_, backend_, schemas_, authenticator_) {}
 
   Status Listen() {
     FLOTILLA_ASSIGN_OR_RETURN(
@@ -61,6 +62,7 @@ class LocalConsole::State {
     Listener& listener = *listener_;
     co_await listener.Run(server_, stop);
     co_await server_.Drain();
+    co_await schemas_.Drain();
     co_await background.Join();
   }
 
@@ -83,6 +85,7 @@ class LocalConsole::State {
   MetadataCache metadata_;
   ClusterBackend backend_;
   LinkAuthenticator authenticator_;
+  SchemaService schemas_;
   Server server_;
   std::unique_ptr<Listener> listener_;
 };

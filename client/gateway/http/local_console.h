@@ -11,6 +11,7 @@
 
 #include "client/cpp/client.h"
 #include "client/cpp/error.h"
+#include "client/gateway/schemas/schema_settings.h"
 
 namespace flotilla::gateway::web {
 
@@ -21,6 +22,7 @@ struct LocalConsoleOptions {
   bool read_only = false;
   bool cluster_uses_tls = false;
   Duration request_timeout = std::chrono::seconds(30);
+  SchemaSettings schemas;
   // Gets the first one-time link, and another for each RequestLink.
   std::function<void(const std::string& link)> on_link;
   // Polled.

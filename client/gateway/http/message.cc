@@ -12,29 +12,6 @@
 namespace flotilla::gateway::web {
 namespace {
 
-constexpr std::string_view kHexDigits = "0123456789ABCDEF";
-
-void AppendHex(std::string& out, std::string_view prefix, char c) {
-  const auto byte = static_cast<unsigned char>(c);
-  out.append(prefix).append(1, kHexDigits[byte >> 4]).append(1, kHexDigits[byte & 15]);
-}
-
-// Nothing: a malformed escape.
-std::optional<std::string> PercentDecode(std::string_view text, char plus) {
-  std::string decoded;
-  for (size_t i = 0; i < text.size(); ++i) {
-    if (text[i] != '%') {
-      decoded += text[i] == '+' ? plus : text[i];
-      continue;
-    }
-    const std::optional<std::string> byte = text.size() - i < 3 ? std::nullopt : FromHex(text.substr(i + 1, 2));
-    if (!byte) return std::nullopt;
-    decoded += *byte;
-    i += 2;
-  }
-  return decoded;
-}
-
 // No text has no parts.
 std::vector<std::string_view> SplitAt(std::string_view text, char separator) {
   std::vector<std::string_view> parts;
@@ -67,30 +44,22 @@ client::Result<Target> ParseTarget(std::string_view target) {
 
   Target parsed;
   for (const std::string_view part : SplitAt(path, '/')) {
-    std::optional<std::string> segment = PercentDecode(part, '+');
+    std::optional<std::string> segment = cli::PercentDecoded(part, '+');
     if (!segment) return MalformedEscape(part);
     parsed.segments.push_back(*std::move(segment));
   }
   for (const std::string_view part : SplitAt(target.substr(std::min(question + 1, target.size())), '&')) {
     if (part.empty()) continue;
     const size_t equals = std::min(part.find('='), part.size());
-    std::optional<std::string> name = PercentDecode(part.substr(0, equals), ' ');
-    std::optional<std::string> value = PercentDecode(part.substr(std::min(equals + 1, part.size())), ' ');
+    std::optional<std::string> name = cli::PercentDecoded(part.substr(0, equals), ' ');
+    std::optional<std::string> value = cli::PercentDecoded(part.substr(std::min(equals + 1, part.size())), ' ');
     if (!name || !value) return MalformedEscape(part);
     parsed.parameters.push_back({.name = *std::move(name), .value = *std::move(value)});
   }
   return parsed;
 }
 
-std::string PercentEncode(std::string_view bytes) {
-  std::string encoded;
-  for (const char c : bytes) {
-    const bool alphanumeric = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9');
-    if (alphanumeric || c == '-' || c == '.' || c == '_' || c == '~') encoded += c;
-    else AppendHex(encoded, "%", c);
-  }
-  return encoded;
-}
+std::string PercentEncode(std::string_view bytes) { return PercentEncoded(bytes); }
 
 std::string MediaTypeOf(const Request& request) {
   const std::string_view value = FindField(request.headers, "content-type").value_or("");
@@ -99,15 +68,11 @@ std::string MediaTypeOf(const Request& request) {
 
 std::string JsonString(std::string_view text) {
   const bool utf8 = IsUtf8(text);
-  std::string json = "\"";
-  for (const char c : text) {
-    const auto byte = static_cast<unsigned char>(c);
-    if (c == '"' || c == '\\') json.append(1, '\\').append(1, c);
-    else if (byte < 0x20) AppendHex(json, "\\u00", c);
-    else if (byte >= 0x80 && !utf8) json += "\\uFFFD";
-    else json += c;
-  }
-  return cli::EscapeLineSeparators(json + '"');
+  std::string repaired;
+  for (const char c : utf8 ? "" : text) repaired += (c & 0x80) != 0 ? "\uFFFD" : std::string(1, c);
+  std::string json;
+  cli::AppendJsonString(utf8 ? text : repaired, json);
+  return cli::EscapeLineSeparators(std::move(json));
 }
 
 }  // namespace flotilla::gateway::web

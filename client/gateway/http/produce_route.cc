@@ -11,6 +11,7 @@
 #include "client/gateway/http/record_limits.h"
 #include "client/gateway/http/record_parameters.h"
 #include "client/gateway/http/record_support.h"
+#include "client/gateway/schemas/validation.h"
 #include "client/text/encoding.h"
 #include "client/text/text.h"
 #include "client/text/text_input.h"
@@ -36,7 +37,22 @@ struct ProduceQuery {
   bool tombstone = false;
   // The record without its value, or the defaults of each line.
   cli::OwnedRecord fields;
+  // An empty subject: that part is not encoded.
+  schemas::SchemaName key_schema;
+  schemas::SchemaName value_schema;
+  std::string message;
 };
+
+void ParseSchemaParameters(Parameters& parameters, ProduceQuery& query) {
+  query.key_schema = {.subject = std::string(parameters.Text("key_subject").value_or("")), .version = "latest"};
+  query.value_schema = {.subject = std::string(parameters.Text("subject").value_or("")),
+                        .version = std::string(parameters.Text("schema_version").value_or("latest"))};
+  query.message = parameters.Text("message").value_or("");
+  if (parameters.Text("subject") == "" || parameters.Text("key_subject") == "") parameters.Fail("a subject is empty");
+  if (!parameters.Text("subject") && (parameters.Text("schema_version") || parameters.Text("message"))) {
+    parameters.Fail("schema_version and message need subject");
+  }
+}
 
 void ParseOneRecordParameters(Parameters& parameters, const Context& context, int64_t now_ms, ProduceQuery& query) {
   query.fields.timestamp_ms = parameters.Time("timestamp", now_ms);
@@ -53,11 +69,14 @@ void ParseOneRecordParameters(Parameters& parameters, const Context& context, in
 client::Result<ProduceQuery> ParseProduceQuery(const Context& context, int64_t now_ms) {
   const std::string media_type = MediaTypeOf(context.request);
   const bool has_lines = std::ranges::find(kJsonLinesMediaTypes, media_type) != kJsonLinesMediaTypes.end();
-  Parameters parameters = has_lines ? Parameters(context.target, {"key", "partition", "format"})
-                                    : Parameters(context.target, {"key", "partition", "timestamp", "header", "tombstone"});
+  Parameters parameters =
+      has_lines ? Parameters(context.target, {"key", "partition", "format", "subject", "key_subject", "schema_version", "message"})
+                : Parameters(context.target, {"key", "partition", "timestamp", "header", "tombstone", "subject", "key_subject",
+                                              "schema_version", "message"});
   ProduceQuery query;
   if (const auto key = parameters.Text("key")) query.fields.key = std::string(*key);
   query.fields.partition = parameters.Partition();
+  ParseSchemaParameters(parameters, query);
   if (has_lines) {
     const bool values = parameters.Choice("format", {"records", "values"}) == "values";
     query.body = values ? ProduceQuery::Body::kValueLines : ProduceQuery::Body::kRecordLines;
@@ -97,7 +116,8 @@ client::Result<cli::OwnedRecord> RecordOfLine(std::string_view line, const Produ
     record.value = line;
     return record;
   }
-  client::Result<cli::OwnedRecord> record = cli::ParseRecordJson(line);
+  client::Result<cli::OwnedRecord> record =
+      cli::ParseRecordJson(line, {.key = !query.key_schema.subject.empty(), .value = !query.value_schema.subject.empty()});
   if (!record.ok()) {
     const std::string_view message = record.error().message();
     return BadRequest(std::string(message) + AdviceForLine(line, message));
@@ -116,6 +136,8 @@ class ProduceHandler {
     const client::Error refusal = co_await ReserveMemory();
     if (!refusal.ok()) co_return refusal;
     deadline_ = services_.loop.Now() + services_.settings.request_timeout;
+    const client::Error no_encoder = co_await FindEncoder();
+    if (!no_encoder.ok()) co_return no_encoder;
     client::Error error = co_await PlanAndSend();
     if (error.reason() == client::reasons::kPartitionNotFound && plan_->NothingWasAppended()) {
       // The topic may have grown, or have been recreated, since its metadata was cached.
@@ -157,6 +179,7 @@ class ProduceHandler {
 
   Task<client::Error> PlanAndSend() {
     was_sent_ = false;
+    encoded_bytes_ = 0;
     const Task<client::Result<TopicPointer>> describe = queue_->Metadata(context_.caller.stop, deadline_);
     const client::Result<TopicPointer> topic = co_await describe;
     if (!topic.ok()) co_return topic.error();
@@ -165,6 +188,8 @@ class ProduceHandler {
     const Task<client::Error> plan = has_lines() ? PlanLines() : PlanOneRecord();
     const client::Error error = co_await plan;
     if (!error.ok()) co_return error;
+    const client::Error invalid = co_await Validate(**topic);
+    if (!invalid.ok()) co_return invalid;
 
     was_sent_ = true;
     std::vector<ProducePlan::Partition>& partitions = plan_->partitions();
@@ -173,10 +198,44 @@ class ProduceHandler {
     co_return plan_->FirstError(has_lines());
   }
 
+  Task<client::Error> FindEncoder() {
+    std::set<schemas::SchemaName> names = {query_.key_schema, query_.value_schema};
+    std::erase_if(names, [](const schemas::SchemaName& name) { return name.subject.empty(); });
+    if (names.empty()) co_return client::Error();
+    for (const schemas::SchemaName& name : names) {
+      const client::Error denial = co_await services_.schemas.CheckRight(context_.caller, schemas::Right::kSee, name.subject);
+      if (!denial.ok()) co_return denial;
+    }
+    const std::stop_token stop = context_.caller.stop;
+    SchemaSet set = co_await services_.schemas.Resolve(names, SchemaService::Freshness::kCurrent, stop);
+    const auto encoder = schemas::RecordEncoder::Make(set.found[query_.key_schema], set.found[query_.value_schema], query_.message);
+    if (encoder.ok()) encoder_ = *encoder;
+    co_return encoder.error();
+  }
+
+  // Encoding runs on a worker. Other steps are short, and are followed by a yield.
+  Task<client::Error> RunStep(std::function<client::Error()> step) {
+    if (!encoder_) co_return step();
+    client::Error error;
+    const Task<void> job = services_.schemas.workers().Run([&] { error = step(); });
+    co_await job;
+    co_return error;
+  }
+
+  client::Error Add(cli::OwnedRecord record, uint32_t line) {
+    if (client::Error error = encoder_ ? encoder_->Encode(record) : client::Error(); !error.ok()) return error;
+    // Defaults can make a record far larger than its JSON.
+    encoded_bytes_ += encoder_ ? record.key.value_or("").size() + record.value.value_or("").size() : 0;
+    if (encoded_bytes_ > services_.settings.body_bytes_max)
+      return TooLarge("the encoded records are too large", "http.max_body_size", services_.settings.body_bytes_max);
+    return plan_->Add(std::move(record), line);
+  }
+
   Task<client::Error> PlanOneRecord() {
     cli::OwnedRecord record = query_.fields;
     if (!query_.tombstone) record.value = context_.request.body.view();
-    co_return plan_->Add(std::move(record), 1);
+    const Task<client::Error> add = RunStep([&] { return Add(std::move(record), 1); });
+    co_return co_await add;
   }
 
   Task<client::Error> PlanLines() {
@@ -185,24 +244,45 @@ class ProduceHandler {
     ViewStreamBuffer buffer(text->view());
     std::istream stream(&buffer);
     cli::TextInput input({.in = stream}, {.json = true});
-    for (size_t step_bytes = 0;;) {
-      const client::Result<std::optional<std::string_view>> next = input.Next();
-      if (!next.ok()) co_return BadRequest(std::string(next.error().message()));
-      if (!*next) break;
-      const std::string_view line = **next;
-      if (line.find_first_not_of(" \t\r") != std::string_view::npos) {
-        client::Result<cli::OwnedRecord> record = RecordOfLine(line, query_);
-        if (!record.ok()) co_return record.error().Prefixed(input.Position());
-        const client::Error error = plan_->Add(*std::move(record), static_cast<uint32_t>(input.line_number()));
-        if (!error.ok()) co_return error.Prefixed(input.Position());
-      }
-      step_bytes += line.size() + 1;
-      if (step_bytes < kParseStepBytes) continue;
-      step_bytes = 0;
-      co_await Yield(services_.loop);
+    for (bool ended = false; !ended;) {
+      const Task<client::Error> step = RunStep([&] { return PlanSomeLines(input, ended); });
+      const client::Error error = co_await step;
+      if (!error.ok()) co_return error;
+      if (!ended) co_await Yield(services_.loop);
     }
     if (plan_->partitions().empty())
       co_return BadRequest("the body has no records; send one JSON object per line, with curl --data-binary");
+    co_return client::Error();
+  }
+
+  client::Error PlanSomeLines(cli::TextInput& input, bool& ended) {
+    for (size_t step_bytes = 0; step_bytes < kParseStepBytes;) {
+      const client::Result<std::optional<std::string_view>> next = input.Next();
+      if (!next.ok()) return BadRequest(std::string(next.error().message()));
+      ended = !*next;
+      if (!*next) break;
+      const std::string_view line = **next;
+      step_bytes += line.size() + 1;
+      if (line.find_first_not_of(" \t\r") == std::string_view::npos) continue;
+      client::Result<cli::OwnedRecord> record = RecordOfLine(line, query_);
+      const client::Error error = record.ok() ? Add(*std::move(record), static_cast<uint32_t>(input.line_number())) : record.error();
+      if (!error.ok()) return error.Prefixed(input.Position());
+    }
+    return {};
+  }
+
+  Task<client::Error> Validate(const v1::TopicMetadata& topic) {
+    if (ValidationOf(topic) == schemas::Validation::kOff) co_return client::Error();
+    for (const ProducePlan::Partition& partition : plan_->partitions()) {
+      for (const ProducePlan::Batch& batch : partition.batches) {
+        const client::BatchView view{.record_count = static_cast<int32_t>(batch.lines.size()), .records = batch.records};
+        const ValidationResult result = co_await ValidateBatch(services_.schemas, context_.caller, topic, view);
+        if (result.error.ok()) continue;
+        const bool names_line = has_lines() && result.error.reason() == schemas::kInvalidRecord.reason;
+        co_return names_line ? result.error.Prefixed("line " + std::to_string(batch.lines[static_cast<size_t>(result.record_index)]))
+                             : result.error;
+      }
+    }
     co_return client::Error();
   }
 
@@ -223,6 +303,8 @@ class ProduceHandler {
   const std::shared_ptr<ProduceQueue> queue_;
   MemoryBudget::Reservation reservation_;
   MonotonicTime deadline_;
+  std::optional<schemas::RecordEncoder> encoder_;
+  size_t encoded_bytes_ = 0;
   std::optional<ProducePlan> plan_;
   bool was_sent_ = false;
 };

@@ -33,10 +33,11 @@ class PageReader {
         caller_(caller),
         query_(query),
         topic_id_(resolved.topic_id),
-        limits_(ScanLimitsFor(query, resolved.ranges.size())) {
+        limits_(ScanLimitsFor(query, resolved.ranges.size())),
+        renderer_(query.topic, query.format, query.filter) {
     const int64_t first_window = query.filter.matches_all() ? query.limit : kPageRecordsDefault;
     for (const ReadRange& range : resolved.ranges) {
-      const PartitionScan& scan = scans_.emplace_back(query, range, limits_, first_window);
+      const PartitionScan& scan = scans_.emplace_back(query, renderer_, range, limits_, first_window);
       Schedule(scans_.size() - 1);
       start_.emplace(scan.partition(), scan.position());
     }
@@ -140,7 +141,9 @@ class PageReader {
     for (size_t i = 0; i < reads.size(); ++i) {
       PartitionScan& scan = scans_[indexes[i]];
       // A refetch is alone in its round, so a record is deferred at most once.
-      const client::Error error = Accept(scan, reads[i], reads.size() == 1 || buffered_bytes < kScanFetchBytesMax);
+      const bool buffer_large = reads.size() == 1 || buffered_bytes < kScanFetchBytesMax;
+      PartitionRead& read = reads[i];
+      const client::Error error = co_await Accept(scan, read, buffer_large);
       if (!error.ok()) co_return error.Prefixed("partition " + std::to_string(scan.partition()));
       buffered_bytes += scan.buffered_bytes();
       reads[i].result = {};
@@ -154,18 +157,21 @@ class PageReader {
     co_return client::Error();
   }
 
-  client::Error Accept(PartitionScan& scan, PartitionRead& read, bool buffer_large) {
+  Task<client::Error> Accept(PartitionScan& scan, PartitionRead& read, bool buffer_large) {
     client::Error error = read.result.error;
     if (error.code() == client::ErrorCode::kOutOfRange && read.offset < read.result.log_start_offset) {
       scan.SkipTo(read.result.log_start_offset);
-      return {};
+      co_return client::Error();
     }
     // The reader cancels the call to a slow node once another node has returned records. The next round asks again.
-    if (error.code() == client::ErrorCode::kCancelled) return {};
-    if (!read.advances()) return error;
-    if (client::Error corrupt = UnpackRead(read, topic_id_, kScanFetchBytesMax); !corrupt.ok()) return corrupt;
+    if (error.code() == client::ErrorCode::kCancelled) co_return client::Error();
+    if (!read.advances()) co_return error;
+    if (client::Error corrupt = UnpackRead(read, topic_id_, kScanFetchBytesMax); !corrupt.ok()) co_return corrupt;
     for (const client::BatchView& batch : read.result.batches) fetched_bytes_ += batch.records.size();
-    return scan.Accept(read.result, buffer_large);
+    co_await renderer_.Prepare(services_, caller_, read.result);
+    const Task<void> accept = renderer_.Run(services_, [&] { error = scan.Accept(read.result, buffer_large); });
+    co_await accept;
+    co_return error;
   }
 
   const Services& services_;
@@ -173,6 +179,7 @@ class PageReader {
   const ReadQuery& query_;
   const std::string topic_id_;
   const ScanLimits limits_;
+  RecordRenderer renderer_;
 
   // An unfinished scan is either in `starved_`, or in `heads_` by the timestamp of its next record.
   std::deque<PartitionScan> scans_;

@@ -13,6 +13,10 @@ RecordFilter ParseRecordFilter(Parameters& parameters) {
   RecordFilter filter;
   filter.search = TextSearch(parameters.Text("search").value_or(""));
   if (const auto key = parameters.Text("key")) filter.key = std::string(*key);
+  if (const auto where = parameters.Text("where")) {
+    filter.where = FieldFilter::Parse(*where);
+    if (!filter.where) parameters.Fail("where is '" + cli::Excerpt(*where) + "'; write a field, one of = != < <= > >=, and a value");
+  }
   const std::optional<std::string_view> parts = parameters.Text("in");
   if (!parts) return filter;
   filter.in_key = filter.in_value = filter.in_headers = false;
@@ -62,19 +66,34 @@ void ParseStartPosition(Parameters& parameters, std::string_view last_event_id, 
 
 }  // namespace
 
-bool RecordFilter::Matches(const client::RecordCursor& record) const {
-  if (key && record.key() != std::string_view(*key)) return false;
+bool RecordFilter::Matches(const client::RecordCursor& record, const cli::DecodedRecord& decoded) const {
+  const std::string_view shown_key = decoded.key.json.empty() ? record.key().value_or("") : decoded.key.json;
+  const std::string_view shown_value = decoded.value.json.empty() ? record.value().value_or("") : decoded.value.json;
+  if (key && record.key() != std::string_view(*key) && (decoded.key.json.empty() || shown_key != *key)) return false;
+  if (where && !where->Matches(shown_value)) return false;
   if (search.empty()) return true;
-  if (in_key && search.Matches(record.key().value_or(""))) return true;
-  if (in_value && search.Matches(record.value().value_or(""))) return true;
+  if (in_key && search.Matches(shown_key)) return true;
+  if (in_value && search.Matches(shown_value)) return true;
   if (!in_headers || record.headers_count() == 0) return false;
   const std::vector<client::HeaderView> headers = record.Headers();
   return std::any_of(headers.begin(), headers.end(),
                      [this](const client::HeaderView& header) { return search.Matches(header.key) || search.Matches(header.value); });
 }
 
+RecordFormat ParseRecordFormat(Parameters& parameters) {
+  RecordFormat format{.truncate_bytes = parameters.TruncateBytes()};
+  format.decoding.uses_registry = parameters.Flag("decode") || parameters.Text("where");
+  format.decoding.integer_key = parameters.Flag("integer_key");
+  if (const auto names = parameters.Text("integer_headers")) {
+    for (const std::string_view name : SplitAtCommas(*names)) format.decoding.integer_headers.emplace_back(name);
+    if (format.decoding.integer_headers.size() > kIntegerHeadersMax) parameters.Fail("integer_headers has too many names");
+  }
+  return format;
+}
+
 client::Result<ReadQuery> ParseReadQuery(const std::string& topic, const Request& request, const Target& target, int64_t now_ms) {
-  Parameters parameters(target, {"order", "from", "offset", "cursor", "partition", "limit", "search", "in", "key", "truncate"});
+  Parameters parameters(target, {"order", "from", "offset", "cursor", "partition", "limit", "search", "in", "key", "truncate", "until",
+                                 "where", "decode", "integer_key", "integer_headers"});
   ReadQuery query;
   query.topic = topic;
   const std::string accept = cli::LowerCase(std::string(FindField(request.headers, "accept").value_or("")));
@@ -85,7 +104,9 @@ client::Result<ReadQuery> ParseReadQuery(const std::string& topic, const Request
   ParseStartPosition(parameters, last_event_id, now_ms, query);
   query.partitions = ParsePartitionList(parameters);
   query.limit = parameters.Number("limit", 1, kPageRecordsMax).value_or(query.is_stream ? INT64_MAX : kPageRecordsDefault);
-  query.truncate_bytes = parameters.TruncateBytes();
+  query.end_time_ms = parameters.Time("until", now_ms);
+  if (query.is_stream && query.end_time_ms) parameters.Fail("an event stream has no end; leave out until");
+  query.format = ParseRecordFormat(parameters);
   query.filter = ParseRecordFilter(parameters);
   if (!parameters.error().ok()) return parameters.error();
   return query;

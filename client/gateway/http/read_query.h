@@ -8,14 +8,17 @@
 
 #include "client/cpp/record_cursor.h"
 #include "client/gateway/http/cursor.h"
+#include "client/gateway/http/field_filter.h"
 #include "client/gateway/http/message.h"
+#include "client/gateway/http/record_parameters.h"
 #include "client/gateway/http/text_search.h"
+#include "client/schemas/record_codec.h"
 
 namespace flotilla::gateway::web {
 
 struct RecordFilter {
-  bool matches_all() const { return search.empty() && !key; }
-  bool Matches(const client::RecordCursor& record) const;
+  bool matches_all() const { return search.empty() && !key && !where; }
+  bool Matches(const client::RecordCursor& record, const cli::DecodedRecord& decoded) const;
 
   // Empty: no search.
   TextSearch search;
@@ -23,7 +26,15 @@ struct RecordFilter {
   bool in_value = true;
   bool in_headers = true;
   std::optional<std::string> key;
+  std::optional<FieldFilter> where;
 };
+
+struct RecordFormat {
+  size_t truncate_bytes = SIZE_MAX;
+  schemas::DecodeOptions decoding;
+};
+// truncate, decode, integer_key and integer_headers.
+RecordFormat ParseRecordFormat(Parameters& parameters);
 
 struct ReadQuery {
   enum class Start : uint8_t { kEarliest, kLatest, kTime, kOffset, kCursor };
@@ -35,10 +46,11 @@ struct ReadQuery {
   int64_t start_time_ms = 0;
   int64_t start_offset = 0;
   Cursor start_cursor;
+  std::optional<int64_t> end_time_ms;
   // Empty: all.
   std::set<int32_t> partitions;
   int64_t limit = 0;
-  size_t truncate_bytes = SIZE_MAX;
+  RecordFormat format;
   RecordFilter filter;
 };
 

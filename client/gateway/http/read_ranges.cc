@@ -27,15 +27,36 @@ client::Result<std::vector<int32_t>> SelectPartitions(const ReadQuery& query, co
   return partitions;
 }
 
-v1::ListOffsetsRequest ListOffsetsFor(const ReadQuery& query, const std::vector<int32_t>& partitions) {
+v1::ListOffsetsRequest ListOffsetsFor(const ReadQuery& query, const std::vector<int32_t>& partitions, std::optional<int64_t> time_ms) {
   v1::ListOffsetsRequest request;
   for (const int32_t partition : partitions) {
     v1::ListOffsetsItem& item = *request.add_items();
     item.mutable_topic()->set_name(query.topic);
     item.set_partition(partition);
-    if (query.start == ReadQuery::Start::kTime) item.mutable_position()->set_timestamp_ms(query.start_time_ms);
+    if (time_ms) item.mutable_position()->set_timestamp_ms(std::max<int64_t>(0, *time_ms));
   }
   return request;
+}
+
+// In the order of `partitions`.
+Task<client::Result<std::vector<v1::PartitionOffsets>>> ListOffsets(const Services& services, Caller& caller, const ReadQuery& query,
+                                                                    const std::vector<int32_t>& partitions,
+                                                                    std::optional<int64_t> time_ms) {
+  const v1::ListOffsetsRequest request = ListOffsetsFor(query, partitions, time_ms);
+  v1::ListOffsetsResponse response;
+  CallOptions options;
+  options.timeout = services.settings.request_timeout;
+  options.address = services.backend.LeaderOf(query.topic, partitions.front());
+  const client::Error error = co_await services.backend.Call(caller, request, response, options);
+  if (!error.ok()) co_return error;
+  if (response.results_size() != request.items_size()) co_return MalformedResponse("ListOffsets");
+  std::vector<v1::PartitionOffsets> offsets;
+  for (const v1::ListOffsetsResult& result : response.results()) {
+    if (result.has_error())
+      co_return client::Error::From(result.error()).Prefixed("partition " + std::to_string(partitions[offsets.size()]));
+    offsets.push_back(result.offsets());
+  }
+  co_return std::move(offsets);
 }
 
 ReadRange ReadRangeOf(const ReadQuery& query, int32_t partition, const v1::PartitionOffsets& offsets) {
@@ -75,22 +96,21 @@ Task<client::Result<ReadRanges>> ResolveReadRanges(const Services& services, Cal
   const client::Result<std::vector<int32_t>> partitions = SelectPartitions(query, **topic);
   if (!partitions.ok()) co_return partitions.error();
 
-  const v1::ListOffsetsRequest request = ListOffsetsFor(query, *partitions);
-  v1::ListOffsetsResponse response;
-  CallOptions options;
-  options.timeout = services.settings.request_timeout;
-  options.address = services.backend.LeaderOf(query.topic, partitions->front());
-  const client::Error error = co_await services.backend.Call(caller, request, response, options);
-  if (!error.ok()) co_return error;
-  if (response.results_size() != request.items_size()) co_return MalformedResponse("ListOffsets");
-
+  const std::optional<int64_t> start_time_ms = query.start == ReadQuery::Start::kTime ? std::optional(query.start_time_ms) : std::nullopt;
+  const client::Result<std::vector<v1::PartitionOffsets>> starts =
+      co_await ListOffsets(services, caller, query, *partitions, start_time_ms);
+  if (!starts.ok()) co_return starts.error();
   ReadRanges resolved;
   resolved.topic_id = (*topic)->topic().topic().topic_id();
-  for (int i = 0; i < response.results_size(); ++i) {
-    const v1::ListOffsetsResult& result = response.results(i);
-    const int32_t partition = request.items(i).partition();
-    if (result.has_error()) co_return client::Error::From(result.error()).Prefixed("partition " + std::to_string(partition));
-    resolved.ranges.push_back(ReadRangeOf(query, partition, result.offsets()));
+  for (size_t i = 0; i < starts->size(); ++i) resolved.ranges.push_back(ReadRangeOf(query, (*partitions)[i], (*starts)[i]));
+  if (query.end_time_ms) {
+    const client::Result<std::vector<v1::PartitionOffsets>> ends =
+        co_await ListOffsets(services, caller, query, *partitions, query.end_time_ms);
+    if (!ends.ok()) co_return ends.error();
+    for (size_t i = 0; i < ends->size(); ++i) {
+      ReadRange& range = resolved.ranges[i];
+      range.end = std::clamp((*ends)[i].offset(), range.begin, range.end);
+    }
   }
   // A stream sends its status before its first fetch, and an empty page fetches nothing.
   const auto is_empty = [](const ReadRange& range) { return range.begin == range.end; };

@@ -5,8 +5,8 @@
 #include "client/gateway/http/errors.h"
 #include "client/gateway/http/record_limits.h"
 #include "client/gateway/http/record_parameters.h"
+#include "client/gateway/http/record_renderer.h"
 #include "client/gateway/http/record_support.h"
-#include "client/text/record_text.h"
 #include "client/text/text.h"
 #include "flotilla/v1/consume.pb.h"
 
@@ -18,23 +18,42 @@ constexpr size_t kConcurrentLookupsMax = 8;
 
 struct RecordOutput {
   bool only_value = false;
-  size_t truncate_bytes = SIZE_MAX;
+  RecordFormat format;
 };
 
-Response RecordResponse(const std::string& topic, int32_t partition, const client::RecordCursor& record, const RecordOutput& output) {
-  if (!output.only_value) return JsonResponse(cli::RecordJson(topic, partition, record, output.truncate_bytes));
-  if (!record.value()) return {.status = 204};
-  return {
-      .content_type = "application/octet-stream", .headers = {{"Content-Disposition", "attachment"}}, .body = Bytes::Copy(*record.value())};
+// `message` is uncompressed, and begins with the record.
+Task<client::Error> SendRecord(const Services& services, Context& context, const std::string& topic, client::FetchedMessage message,
+                               const RecordOutput& output, MemoryBudget::Reservation reservation) {
+  client::RecordCursor record(message);
+  if (!record.Next()) co_return MalformedResponse("the read");
+  message.next_offset = record.offset() + 1;
+  Response response{.status = 204};
+  if (!output.only_value) {
+    const RecordFilter all;
+    RecordRenderer renderer(topic, output.format, all);
+    co_await renderer.Prepare(services, context.caller, message);
+    const Task<void> render = renderer.Run(services, [&] {
+      renderer.Select(record);
+      response = JsonResponse(renderer.Json(message.partition, record));
+    });
+    co_await render;
+  } else if (const std::optional<std::string_view> value = record.value()) {
+    response = {
+        .content_type = "application/octet-stream", .headers = {{"Content-Disposition", "attachment"}}, .body = Bytes::Copy(*value)};
+  }
+  message = {};  // a slow client holds only the response
+  const Task<client::Error> send = SendReserved(services, context, std::move(response), std::move(reservation));
+  co_return co_await send;
 }
 
-client::Result<Response> ResponseForRead(const std::string& topic, PartitionRead read, const RecordOutput& output) {
+client::Result<client::FetchedMessage> MessageOfRead(PartitionRead read) {
   client::FetchedMessage& message = read.result;
   if (!message.error.ok() && message.error.code() != client::ErrorCode::kOutOfRange) return message.error;
   client::CutBehind(1, &message);
   if (client::Error error = client::Unpack(&message); !error.ok()) return error;
+  message.partition = read.partition;
   client::RecordCursor record(message);
-  if (record.Next() && record.offset() == read.offset) return RecordResponse(topic, read.partition, record, output);
+  if (record.Next() && record.offset() == read.offset) return std::move(message);
   if (!record.ok()) return MalformedResponse("Fetch");
 
   std::string why = "offsets have gaps, for example after compaction or an aborted transaction";
@@ -92,7 +111,7 @@ class KeyLookup {
     if (error_.ok()) error_ = error;
   }
 
-  client::Result<Response> TakeResponse(const RecordOutput& output) {
+  client::Result<client::FetchedMessage> TakeMessage() {
     if (!error_.ok()) return error_;
     if (!latest_) {
       return client::Error(
@@ -102,13 +121,15 @@ class KeyLookup {
     v1::StoredRecord stored = *std::exchange(latest_, std::nullopt);
     v1::RecordSet set;
     set.add_records()->Swap(stored.mutable_record());
-    const std::string bytes = set.SerializeAsString();
-    client::FetchedMessage message{.start_offset = stored.offset(), .next_offset = stored.offset() + 1};
-    message.batches.push_back(
-        {.base_offset = stored.offset(), .append_timestamp_ms = stored.append_timestamp_ms(), .record_count = 1, .records = bytes});
-    client::RecordCursor record(message);
-    if (!record.Next()) return MalformedResponse("Lookup");
-    return RecordResponse(topic_, stored.partition(), record, output);
+    client::FetchedMessage message{.partition = stored.partition(),
+                                   .start_offset = stored.offset(),
+                                   .next_offset = stored.offset() + 1,
+                                   .bytes = Bytes(set.SerializeAsString())};
+    message.batches.push_back({.base_offset = stored.offset(),
+                               .append_timestamp_ms = stored.append_timestamp_ms(),
+                               .record_count = 1,
+                               .records = message.bytes.view()});
+    return message;
   }
 
  private:
@@ -140,8 +161,9 @@ Task<client::Error> ServeRecordAtOffset(const Services& services, Context& conte
   const std::vector<std::string>& segments = context.target.segments;
   RecordOutput output;
   output.only_value = segments.size() == 7;
-  Parameters parameters = output.only_value ? Parameters(context.target, {}) : Parameters(context.target, {"truncate"});
-  output.truncate_bytes = parameters.TruncateBytes();
+  Parameters parameters = output.only_value ? Parameters(context.target, {})
+                                            : Parameters(context.target, {"truncate", "decode", "integer_key", "integer_headers"});
+  output.format = ParseRecordFormat(parameters);
   const std::optional<int64_t> partition = ParseDecimal(segments[3], INT32_MAX);
   const std::optional<int64_t> offset = ParseDecimal(segments[5], INT64_MAX);
   if (!partition) parameters.Fail("the partition is '" + cli::Excerpt(segments[3]) + "'; use a whole number from 0");
@@ -154,18 +176,20 @@ Task<client::Error> ServeRecordAtOffset(const Services& services, Context& conte
   PartitionRead read{.topic = topic, .partition = static_cast<int32_t>(*partition), .offset = *offset};
   const Task<void> fetch = services.backend.Read(context.caller, std::span(&read, 1), LongPoll());
   co_await fetch;
-  client::Result<Response> response = ResponseForRead(topic, std::move(read), output);
-  if (!response.ok()) co_return response.error();
-  const Task<client::Error> send = SendReserved(services, context, *std::move(response), *std::move(reservation));
+  client::Result<client::FetchedMessage> message = MessageOfRead(std::move(read));
+  if (!message.ok()) co_return message.error();
+  const Task<client::Error> send = SendRecord(services, context, topic, *std::move(message), output, *std::move(reservation));
   co_return co_await send;
 }
 
 Task<client::Error> ServeKeyLookup(const Services& services, Context& context, const std::string& topic) {
-  Parameters parameters(context.target, {"key", "key_base64", "partition", "raw", "truncate"});
+  Parameters parameters(context.target, {"key", "key_base64", "partition", "raw", "truncate", "decode", "integer_key", "integer_headers"});
   std::string key = KeyOfLookup(context.target, parameters);
   const std::optional<int32_t> partition = parameters.Partition();
-  const RecordOutput output{.only_value = parameters.Flag("raw"), .truncate_bytes = parameters.TruncateBytes()};
-  if (output.only_value && output.truncate_bytes != SIZE_MAX) parameters.Fail("raw=true returns the whole value; leave out truncate");
+  const RecordOutput output{.only_value = parameters.Flag("raw"), .format = ParseRecordFormat(parameters)};
+  if (output.only_value && output.format.decoding.uses_registry) parameters.Fail("raw=true returns the bytes; leave out decode");
+  if (output.only_value && output.format.truncate_bytes != SIZE_MAX)
+    parameters.Fail("raw=true returns the whole value; leave out truncate");
   if (!parameters.error().ok()) co_return parameters.error();
 
   std::vector<std::optional<int32_t>> partitions(1, partition);
@@ -185,9 +209,9 @@ Task<client::Error> ServeKeyLookup(const Services& services, Context& context, c
   KeyLookup lookup(services, context.caller, topic, std::move(key));
   const Task<void> all = ForEachConcurrently(partitions.size(), kConcurrentLookupsMax, [&](size_t i) { return lookup.Ask(partitions[i]); });
   co_await all;
-  client::Result<Response> response = lookup.TakeResponse(output);
-  if (!response.ok()) co_return response.error();
-  const Task<client::Error> send = SendReserved(services, context, *std::move(response), *std::move(reservation));
+  client::Result<client::FetchedMessage> message = lookup.TakeMessage();
+  if (!message.ok()) co_return message.error();
+  const Task<client::Error> send = SendRecord(services, context, topic, *std::move(message), output, *std::move(reservation));
   co_return co_await send;
 }
 

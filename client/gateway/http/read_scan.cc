@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "client/gateway/http/record_support.h"
-#include "client/text/record_text.h"
 
 namespace flotilla::gateway::web {
 namespace {
@@ -87,13 +86,13 @@ bool PartitionScan::AcceptBackwards(const client::FetchedMessage& message, bool 
 
 bool PartitionScan::Buffer(const client::RecordCursor& record, bool buffer_large) {
   const bool is_full = buffer_.size() >= limits_.records_max || buffered_bytes_ >= limits_.bytes_max || buffered_matches_ >= query_.limit;
-  if (is_full || (!buffer_.empty() && buffer_.back().deferred)) return false;
+  if (is_full || renderer_.is_job_full() || (!buffer_.empty() && buffer_.back().deferred)) return false;
   ScannedRecord& scanned = buffer_.emplace_back();
   scanned.offset = record.offset();
   scanned.timestamp_ms = record.timestamp_ms();
-  if (!query_.filter.Matches(record)) return true;
-  scanned.deferred = !buffer_large && std::min(record.raw().size(), query_.truncate_bytes) > limits_.bytes_max;
-  if (!scanned.deferred) scanned.json = cli::RecordJson(query_.topic, partition(), record, query_.truncate_bytes);
+  if (!renderer_.Select(record)) return true;
+  scanned.deferred = !buffer_large && renderer_.SizeOf(record) > limits_.bytes_max;
+  if (!scanned.deferred) scanned.json = renderer_.Json(partition(), record);
   buffered_bytes_ += scanned.json.size();
   ++buffered_matches_;
   return true;

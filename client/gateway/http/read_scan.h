@@ -17,6 +17,7 @@
 
 #include "client/gateway/http/read_query.h"
 #include "client/gateway/http/read_ranges.h"
+#include "client/gateway/http/record_renderer.h"
 
 namespace flotilla::gateway::web {
 
@@ -38,9 +39,9 @@ struct ScannedRecord {
 
 class PartitionScan {
  public:
-  // `query` outlives the scan. `first_window` is a number of offsets, from 1.
-  PartitionScan(const ReadQuery& query, const ReadRange& range, const ScanLimits& limits, int64_t first_window)
-      : query_(query), limits_(limits), unread_(range), window_(first_window) {}
+  // The references outlive the scan. `first_window` is a number of offsets, from 1.
+  PartitionScan(const ReadQuery& query, RecordRenderer& renderer, const ReadRange& range, const ScanLimits& limits, int64_t first_window)
+      : query_(query), renderer_(renderer), limits_(limits), unread_(range), window_(first_window) {}
 
   int32_t partition() const { return unread_.partition; }
   // For the cursor: the next offset, or newest first the exclusive upper bound.
@@ -53,6 +54,7 @@ class PartitionScan {
   // Only if needs_fetch().
   int64_t fetch_offset() const;
   // `message` is uncompressed, was read from fetch_offset(), and advances. Without `buffer_large`, a record above the limit is deferred.
+  // Call it in a job of the renderer.
   client::Error Accept(const client::FetchedMessage& message, bool buffer_large);
   // Retention has deleted the records below this offset.
   void SkipTo(int64_t log_start_offset);
@@ -70,6 +72,7 @@ class PartitionScan {
   bool Buffer(const client::RecordCursor& record, bool buffer_large);
 
   const ReadQuery& query_;
+  RecordRenderer& renderer_;
   const ScanLimits limits_;
   // What has not been buffered yet.
   ReadRange unread_;

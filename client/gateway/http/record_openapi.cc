@@ -61,6 +61,12 @@ std::string TruncateParameter() {
                         "Cuts keys, values and header values to this many bytes.");
 }
 
+void AddDecodeParameters(std::vector<std::string>& parameters) {
+  parameters.push_back(QueryParameter("decode", kFlagSchema, "Shows keys and values that have a schema id as JSON of any type."));
+  parameters.push_back(QueryParameter("integer_key", kFlagSchema, "Shows the key as a big-endian integer."));
+  parameters.push_back(QueryParameter("integer_headers", kTextSchema, "The headers to show as integers, separated by commas."));
+}
+
 std::string WithSchema(std::string_view schema) { return JsonMembers({{"schema", schema}}); }
 
 struct RecordOperation {
@@ -74,10 +80,12 @@ struct RecordOperation {
   // Empty: no request body.
   std::string request_content;
   bool has_status_204 = false;
+  bool decodes = false;
 };
 
 std::string OperationJson(RecordOperation operation) {
   operation.parameters.insert(operation.parameters.begin(), ParameterIn("path", "topic", kTextSchema, "The topic's name."));
+  if (operation.decodes) AddDecodeParameters(operation.parameters);
   std::string json = R"({"tags":["Records"],"operationId":)" + JsonString(operation.id) + R"(,"summary":)" + JsonString(operation.summary);
   json += R"(,"parameters":[)" + cli::JoinText(operation.parameters) + "]";
   if (!operation.request_content.empty()) json += R"(,"requestBody":{"content":)" + operation.request_content + "}";
@@ -96,7 +104,11 @@ std::string ProduceOperation() {
                       QueryParameter("timestamp", kTextSchema, "One record only: ISO 8601, milliseconds since 1970, or -10m."),
                       QueryParameter("header", R"({"type":"array","items":{"type":"string"}})", "One record only: NAME:VALUE."),
                       QueryParameter("tombstone", kFlagSchema, "One record only: the value is null. The body must be empty."),
-                      QueryParameter("format", R"({"type":"string","enum":["records","values"]})", "JSON lines only: what each line is.")},
+                      QueryParameter("format", R"({"type":"string","enum":["records","values"]})", "JSON lines only: what each line is."),
+                      QueryParameter("subject", kTextSchema, "Encodes the value, which is JSON, by this subject's schema."),
+                      QueryParameter("key_subject", kTextSchema, "The same for the key."),
+                      QueryParameter("schema_version", kTextSchema, "The version of subject. Default: latest."),
+                      QueryParameter("message", kTextSchema, "The value's Protobuf message. Default: the first.")},
        .content = JsonMembers({{"application/json", WithSchema(kProducedSchema)}}),
        .request_content =
            JsonMembers({{"application/octet-stream", WithSchema(kRawSchema)}, {"application/x-ndjson", WithSchema(kTextSchema)}})});
@@ -115,6 +127,8 @@ std::string ReadOperation() {
                                      "The most records. Default: " + std::to_string(kPageRecordsDefault) + ", or no limit for a stream."),
                       QueryParameter("search", kTextSchema, "Only records that contain this text, ignoring ASCII case and JSON escapes."),
                       QueryParameter("in", kTextSchema, "Where to search: a list of key, value and headers. Default: all."),
+                      QueryParameter("where", kTextSchema, "Only records whose decoded value has this field, as in customer.name=Ada."),
+                      QueryParameter("until", kTextSchema, "Ends before the first record at or after this time. Not for a stream."),
                       QueryParameter("key", kTextSchema, "Only records with exactly this key."), TruncateParameter(),
                       ParameterIn("header", "Last-Event-ID", kTextSchema, "Resumes a stream after this event.")},
        .content = JsonMembers({{"application/x-ndjson", WithSchema(kTextSchema)}, {"text/event-stream", WithSchema(kTextSchema)}}),
@@ -123,13 +137,15 @@ std::string ReadOperation() {
                                {"Flotilla-End", Described("Whether nothing is left in this direction.", kFlagSchema)},
                                {"Flotilla-Scanned", Described("The records that this request examined.", kNumberSchema)},
                                {"Flotilla-Remaining", Described("The offsets that are left in this direction.", kNumberSchema)},
-                               {"Link", Described("The next page, unless this is the last or the URL is too long.", kTextSchema)}})});
+                               {"Link", Described("The next page, unless this is the last or the URL is too long.", kTextSchema)}}),
+       .decodes = true});
 }
 
 std::string OffsetOperation(bool only_value) {
   RecordOperation operation{.parameters = {ParameterIn("path", "partition", kNumberSchema, "The partition."),
                                            ParameterIn("path", "offset", kNumberSchema, "The record's offset.")},
-                            .has_status_204 = only_value};
+                            .has_status_204 = only_value,
+                            .decodes = !only_value};
   operation.id = only_value ? "getRecordValue" : "getRecord";
   operation.summary = only_value ? "Downloads the value of the record at an offset." : "Returns the record at an offset.";
   operation.content = only_value ? JsonMembers({{"application/octet-stream", WithSchema(kRawSchema)}})
@@ -145,7 +161,8 @@ std::string KeyOperation(bool key_in_path) {
       .parameters = {ParameterIn(key_in_path ? "path" : "query", "key", kTextSchema, "The key."),
                      QueryParameter("partition", kNumberSchema, "Looks only in this partition."),
                      QueryParameter("raw", kFlagSchema, "Returns only the value."), TruncateParameter()},
-      .content = JsonMembers({{"application/json", WithSchema(RecordSchema())}, {"application/octet-stream", WithSchema(kRawSchema)}})};
+      .content = JsonMembers({{"application/json", WithSchema(RecordSchema())}, {"application/octet-stream", WithSchema(kRawSchema)}}),
+      .decodes = true};
   if (!key_in_path) operation.parameters.push_back(QueryParameter("key_base64", kTextSchema, "The key in base64, instead of key."));
   return OperationJson(std::move(operation));
 }

@@ -14,6 +14,7 @@
 #include "client/gateway/http/errors.h"
 #include "client/gateway/http/origin.h"
 #include "client/gateway/http/record_routes.h"
+#include "client/gateway/http/registry_route.h"
 #include "client/gateway/http/session_routes.h"
 #include "client/gateway/http/static_routes.h"
 #include "client/gateway/http/unary_route.h"
@@ -22,12 +23,13 @@
 namespace flotilla::gateway::web {
 namespace {
 
-enum class RouteKind : uint8_t { kUnknown, kConsole, kOpenApi, kSession, kLink, kLogin, kCall, kTopics };
+enum class RouteKind : uint8_t { kUnknown, kConsole, kOpenApi, kSession, kLink, kLogin, kCall, kTopics, kRegistry };
 
 struct MatchedRoute {
   // For metrics.
   std::string_view name() const {
-    constexpr std::array<std::string_view, 8> kNames = {"other", "console", "openapi", "session", "link", "login", "call", "topics"};
+    constexpr std::array<std::string_view, 9> kNames = {"other", "console", "openapi", "session", "link",
+                                                        "login", "call",    "topics",  "registry"};
     return kNames[static_cast<size_t>(kind)];
   }
 
@@ -46,6 +48,7 @@ MatchedRoute MatchRoute(Target target, const std::vector<std::string>& base_path
   if (path.size() == 2) route.method = FindApiMethod("/" + path[0] + "/" + path[1]);
   if (route.method != nullptr) route.kind = NeedsNoCredentials(*route.method) ? RouteKind::kLogin : RouteKind::kCall;
   else if (!path.empty() && path[0] == "topics") route.kind = RouteKind::kTopics;
+  else if (!path.empty() && schemas::IsRegistryPath(path[0])) route.kind = RouteKind::kRegistry;
   else if (path.size() == 2 && path[0] == "api" && path[1] == "session") route.kind = RouteKind::kSession;
   else if (path.size() == 2 && path[0] == "api" && path[1] == "link") route.kind = RouteKind::kLink;
   else if (StaticRoutes::IsConsoleFile(target)) route.kind = RouteKind::kConsole;
@@ -67,7 +70,7 @@ std::string SuggestMethod(const Target& target) {
 
 Response PreflightResponse() {
   return {.status = 204,
-          .headers = {{"Access-Control-Allow-Methods", "GET, POST"},
+          .headers = {{"Access-Control-Allow-Methods", "GET, POST, PUT, DELETE"},
                       {"Access-Control-Allow-Headers",
                        "Authorization, Content-Type, Connect-Protocol-Version, Connect-Timeout-Ms, Last-Event-ID, X-User-Agent"},
                       {"Access-Control-Max-Age", "600"}}};
@@ -122,8 +125,8 @@ Task<client::Error> SendResult(ResponseWriter& writer, client::Result<Response> 
   co_return client::Error();
 }
 
-Task<void> SendRouteError(ResponseWriter& writer, client::Error error) {
-  const Task<bool> send = writer.Send(ErrorResponse(error));
+Task<void> SendRouteError(ResponseWriter& writer, client::Error error, bool of_registry = false) {
+  const Task<bool> send = writer.Send(of_registry ? RegistryErrorResponse(error) : ErrorResponse(error));
   co_await send;
 }
 
@@ -204,6 +207,7 @@ struct Router::State {
 
   Task<client::Error> Run(const MatchedRoute& route, Context& context) {
     if (route.kind == RouteKind::kTopics) return records.Handle(context);
+    if (route.kind == RouteKind::kRegistry) return ServeRegistry(services, context);
     return HandleUnaryCall(services, context, *route.method);
   }
 
@@ -232,7 +236,8 @@ Task<void> Router::Handle(const Request& request, ResponseWriter& writer, std::s
   }
   if (route_writer.used() || stop.stop_requested()) co_return;
   CHECK(!error.ok()) << "a route ended without a response";
-  co_await SendRouteError(route_writer, error);
+  const bool of_registry = matched.ok() && matched->kind == RouteKind::kRegistry;
+  co_await SendRouteError(route_writer, error, of_registry);
 }
 
 Task<client::Error> Router::Admit(const Request& head, std::stop_token stop) {

@@ -15,10 +15,10 @@ std::string ConnectionLimitResponse(size_t connections_max) {
 }
 
 struct Server::State {
-  State(EventLoop& loop, const Settings& settings, Backend& backend, Authenticator& authenticator)
+  State(EventLoop& loop, const Settings& settings, Backend& backend, SchemaService& schemas, Authenticator& authenticator)
       : request_memory(loop, SharedRequestMemory(settings)),
         response_memory(loop, settings.response_memory_bytes),
-        services{.loop = loop, .settings = settings, .backend = backend, .response_memory = response_memory},
+        services{.loop = loop, .settings = settings, .backend = backend, .schemas = schemas, .response_memory = response_memory},
         router(services, authenticator),
         connections{
             .loop = loop, .settings = settings, .router = router, .request_memory = request_memory, .response_memory = response_memory} {}
@@ -30,8 +30,8 @@ struct Server::State {
   const ConnectionServices connections;
 };
 
-Server::Server(EventLoop& loop, const Settings& settings, Backend& backend, Authenticator& authenticator)
-    : state_(std::make_unique<State>(loop, settings, backend, authenticator)) {}
+Server::Server(EventLoop& loop, const Settings& settings, Backend& backend, SchemaService& schemas, Authenticator& authenticator)
+    : state_(std::make_unique<State>(loop, settings, backend, schemas, authenticator)) {}
 
 Server::~Server() = default;
 

@@ -1,7 +1,7 @@
 // HTTP/1.1 for a Listener, with the API and the console. Event loop thread only.
 //
-//   web::ClusterBackend backend(loop, cluster, metadata);
-//   web::Server server(loop, settings, backend, authenticator);
+//   ClusterBackend backend(loop, cluster, metadata);
+//   web::Server server(loop, settings, backend, schemas, authenticator);
 //   co_await listener.Run(server, stop);
 //   co_await server.Drain();
 #pragma once
@@ -10,10 +10,11 @@
 #include <stop_token>
 #include <string>
 
+#include "client/gateway/cluster/backend.h"
 #include "client/gateway/http/authenticator.h"
-#include "client/gateway/http/backend.h"
 #include "client/gateway/http/settings.h"
 #include "client/gateway/net/listener.h"
+#include "client/gateway/schemas/schema_service.h"
 #include "deploy/service/metrics.h"
 
 namespace flotilla::gateway::web {
@@ -24,7 +25,7 @@ std::string ConnectionLimitResponse(size_t connections_max);
 class Server final : public Protocol {
  public:
   // The references outlive the server.
-  Server(EventLoop& loop, const Settings& settings, Backend& backend, Authenticator& authenticator);
+  Server(EventLoop& loop, const Settings& settings, Backend& backend, SchemaService& schemas, Authenticator& authenticator);
   ~Server() override;
 
   Task<void> Serve(Socket& socket, std::stop_token stop) override;

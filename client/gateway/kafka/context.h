@@ -25,6 +25,10 @@
 #include "client/gateway/net/logging.h"
 #include "client/gateway/net/memory_budget.h"
 
+namespace flotilla::gateway {
+class SchemaService;
+}
+
 namespace flotilla::gateway::kafka {
 
 // The parts of the gateway that outlive the Kafka listener.
@@ -34,6 +38,7 @@ struct Services {
   Cluster& cluster;
   MetadataCache& metadata;
   const GatewayRegistry& gateways;
+  SchemaService& schemas;
 };
 
 // Shared by all connections.
@@ -113,6 +118,7 @@ class Context {
   const Settings& settings() const { return listener_.services.settings; }
   Cluster& cluster() { return listener_.services.cluster; }
   MetadataCache& metadata() { return listener_.services.metadata; }
+  SchemaService& schemas() { return listener_.services.schemas; }
   const GatewayRegistry& gateways() const { return listener_.services.gateways; }
   // The broker id of the gateway that clients see as the partition's leader.
   int32_t LeaderOf(std::string_view topic, const v1::Partition& partition) {

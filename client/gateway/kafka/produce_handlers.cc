@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <map>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <utility>
@@ -16,6 +17,7 @@
 #include "client/gateway/kafka/topic_creation.h"
 #include "client/gateway/kafka/transaction_calls.h"
 #include "client/gateway/kafka/wire/produce_records.h"
+#include "client/gateway/schemas/validation.h"
 
 namespace flotilla::gateway::kafka {
 namespace {
@@ -63,6 +65,18 @@ void SetBatchError(const wire::BatchError& error, wire::ProduceResponsePartition
   if (error.record_index) result.record_errors.push_back({.batch_index = *error.record_index, .batch_index_error_message = error.message});
 }
 
+client::BatchView ViewOf(const ProduceItem& item) {
+  return {.record_count = item.header.record_count(),
+          .codec = static_cast<client::Codec>(item.header.codec()),
+          .uncompressed_bytes = static_cast<size_t>(item.header.uncompressed_bytes()),
+          .records = item.content.view()};
+}
+
+void SetValidationError(const ValidationResult& verdict, wire::ProduceResponsePartition& result) {
+  if (verdict.error.reason() != schemas::kInvalidRecord.reason) return SetProduceError(verdict.error, result);
+  SetBatchError({.message = std::string(verdict.error.message()), .record_index = verdict.record_index}, result);
+}
+
 bool HasCompressedBatch(const wire::ProduceRequest& request) {
   for (const wire::ProduceRequestTopic& topic : request.topic_data) {
     for (const wire::ProduceRequestPartition& partition : topic.partition_data) {
@@ -89,6 +103,7 @@ class ProduceOperation {
     co_await Transcode();
     decompressed.ShrinkTo(grown_bytes_);
     const MemoryBudget::Reservation growth = context_.TakeRequestMemory(grown_bytes_);
+    co_await ApplyTopicSettings();
     if (transactional_ && !batches_.empty()) {
       co_await FindTransaction();
     }
@@ -182,6 +197,42 @@ class ProduceOperation {
     return IsLegalTopicName(topic) ? wire::ErrorCode::kNone : wire::ErrorCode::kUnknownTopicOrPartition;
   }
 
+  // Removes the batches that schema validation refuses. The cached lookup also keeps the partitions' leaders known.
+  Task<void> ApplyTopicSettings() {
+    client::Result<TopicPointer> topic = TopicPointer();
+    const std::string* looked_up = nullptr;
+    for (Batch& batch : batches_) {
+      if (std::exchange(looked_up, batch.topic) != batch.topic) {
+        client::Result<TopicPointer> found = co_await FindTopic(*batch.topic);
+        topic = std::move(found);
+      }
+      // The nodes have a better message for a topic that is missing or denied.
+      ValidationResult verdict{.error = topic.error().retry() == client::Retry::kNever ? client::Error() : topic.error()};
+      if (topic.ok() && HasSetting(**topic, "timestamp_type", "append")) append_time_topics_.insert(*batch.topic);
+      if (topic.ok() && ValidationOf(**topic) != schemas::Validation::kOff) {
+        const client::BatchView view = ViewOf(batch.item);
+        const ValidationResult checked = co_await ValidateBatch(context_.schemas(), context_.caller(), **topic, view);
+        verdict = checked;
+      }
+      if (verdict.error.ok()) continue;
+      SetValidationError(verdict, *batch.result);
+      TrackResult(*batch.topic, IdOfBatch(batch.item), *batch.result);
+    }
+    std::erase_if(batches_, [](const Batch& batch) { return batch.result->error_code != wire::ErrorCode::kNone; });
+  }
+
+  // Validation must not depend on the gateway's own grants.
+  Task<client::Result<TopicPointer>> FindTopic(const std::string& name) {
+    std::vector<v1::TopicRef> topics(1);
+    topics.front().set_name(name);
+    const Task<client::Result<TopicPointer>> lookup = context_.metadata().Find(topics.front(), context_.caller().stop);
+    client::Result<TopicPointer> cached = co_await lookup;
+    if (cached.error().code() != client::ErrorCode::kPermissionDenied) co_return std::move(cached);
+    const client::Result<std::vector<TopicPointer>> described = co_await context_.metadata().Describe(context_.caller(), topics);
+    if (described.ok() && !described->empty()) co_return described->front();
+    co_return described.ok() ? cached.error() : described.error();
+  }
+
   // Sets `transaction_id_`, or fails all batches. A fingerprint ignores the records, because KafkaJS gives a retry new timestamps.
   Task<void> FindTransaction() {
     TransactionalRequest write;
@@ -245,7 +296,8 @@ class ProduceOperation {
         results[i]->error_code = wire::ErrorCode::kInvalidTopicException;
     }
     if (transactional_ && ErrorOfItem(outcome, 0).reason() == "TRANSACTIONS_DISABLED") co_await PrepareRetry(topic, results);
-    co_await ApplyTimestampType(topic, results);
+    if (append_time_topics_.contains(topic)) co_return;
+    for (wire::ProduceResponsePartition* result : results) result->log_append_time_ms = -1;
   }
 
   static client::Error ErrorOfItem(const ProduceOutcome& outcome, int index) {
@@ -274,19 +326,6 @@ class ProduceOperation {
     }
   }
 
-  // Only a topic with LogAppendTime reports the append time. The cached lookup also keeps the partitions' leaders known. `topic` outlives
-  // the task.
-  Task<void> ApplyTimestampType(const std::string& topic, std::span<wire::ProduceResponsePartition* const> results) {
-    const auto succeeded = [](const wire::ProduceResponsePartition* result) { return result->error_code == wire::ErrorCode::kNone; };
-    if (std::none_of(results.begin(), results.end(), succeeded)) co_return;
-    v1::TopicRef reference;
-    reference.set_name(topic);
-    const Task<client::Result<TopicPointer>> lookup = context_.metadata().Find(std::move(reference), context_.caller().stop);
-    const client::Result<TopicPointer> found = co_await lookup;
-    if (found.ok() && HasSetting(**found, "timestamp_type", "append")) co_return;
-    for (wire::ProduceResponsePartition* result : results) result->log_append_time_ms = -1;
-  }
-
   Context& context_;
   const wire::ProduceRequest& request_;
   const bool transactional_;
@@ -294,7 +333,8 @@ class ProduceOperation {
   wire::ProduceResponse response_;
   wire::DecompressionBudget decompression_;
   std::vector<Batch> batches_;
-  size_t grown_bytes_ = 0;  // by transcoding, mostly from a better codec than LZ4
+  std::set<std::string> append_time_topics_;  // only they report the append time
+  size_t grown_bytes_ = 0;                    // by transcoding, mostly from a better codec than LZ4
 };
 
 // librdkafka does not show a response's error message, so its users find the cause only in the log.

@@ -79,6 +79,20 @@ void Condition::NotifyAll() {
   for (Waiter* waiter : waiters_) waiter->Wake();
 }
 
+void Mutex::Unlock::operator()(Mutex* mutex) const {
+  mutex->locked_ = false;
+  mutex->unlocked_.NotifyAll();
+}
+
+Task<Mutex::Lock> Mutex::Acquire(std::stop_token stop, MonotonicTime deadline) {
+  while (locked_) {
+    const bool in_time = co_await unlocked_.Wait(stop, deadline);
+    if (!in_time) co_return nullptr;
+  }
+  locked_ = true;
+  co_return Lock(this);
+}
+
 Task<bool> Sleep(EventLoop& loop, Duration duration, std::stop_token stop) {
   Condition never(loop);
   const MonotonicTime deadline = loop.Now() + duration;

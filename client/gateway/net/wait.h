@@ -7,6 +7,7 @@
 #pragma once
 
 #include <cstddef>
+#include <memory>
 #include <stop_token>
 #include <vector>
 
@@ -34,6 +35,23 @@ class Condition {
 
   EventLoop& loop_;
   std::vector<Waiter*> waiters_;
+};
+
+// A mutex for tasks, which may wait while they hold it. Outlives its locks.
+class Mutex {
+ public:
+  struct Unlock {
+    void operator()(Mutex* mutex) const;
+  };
+  using Lock = std::unique_ptr<Mutex, Unlock>;
+
+  explicit Mutex(EventLoop& loop) : unlocked_(loop) {}
+  // Null: the wait was cancelled or timed out.
+  Task<Lock> Acquire(std::stop_token stop, MonotonicTime deadline);
+
+ private:
+  Condition unlocked_;
+  bool locked_ = false;
 };
 
 // False: the sleep was cancelled.

@@ -13,7 +13,8 @@ constexpr char kAvroTruncated[] = "the record ends before the value does";
 
 class AvroDecoder {
  public:
-  AvroDecoder(std::string_view bytes, size_t json_bytes_max, std::string& json) : in_(bytes), end_(json.size() + json_bytes_max), json_(json) {}
+  AvroDecoder(std::string_view bytes, size_t json_bytes_max, std::string& json)
+      : in_(bytes), end_(json.size() + json_bytes_max), json_(json) {}
 
   bool Run(const AvroType& type) {
     // Confluent's serializers write a value of the schema "bytes" without its length.

@@ -171,7 +171,8 @@ class AvroEncoder {
     cli::JsonItems items(in.json.front() == '{' && in.form == AvroJson::kDecoded ? in.json : "{}");
     const std::string name = cli::DecodeJsonString(items.Next().value_or(R"("")"));
     const std::optional<std::string_view> value = items.Next();
-    const auto named = std::ranges::find_if(type.members, [&](const AvroType* one) { return one->name == name || one->short_name() == name; });
+    const auto named =
+        std::ranges::find_if(type.members, [&](const AvroType* one) { return one->name == name || one->short_name() == name; });
     if (value && !items.Next() && named != type.members.end()) {
       return Branch(type, static_cast<size_t>(named - type.members.begin()), {.json = *value, .form = in.form, .depth = in.depth});
     }

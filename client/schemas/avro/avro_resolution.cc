@@ -88,7 +88,8 @@ class AvroResolution {
       auto found = writer.indexes.find(field.name);
       for (const std::string& alias : field.aliases) found = found != writer.indexes.end() ? found : writer.indexes.find(alias);
       if (found != writer.indexes.end()) Append(Check(*field.type, *writer.fields[found->second].type), field.name, problems);
-      else if (!field.default_json) Append({Problem("the writer does not have it, and the reader has no default for it")}, field.name, problems);
+      else if (!field.default_json)
+        Append({Problem("the writer does not have it, and the reader has no default for it")}, field.name, problems);
     }
     return problems;
   }

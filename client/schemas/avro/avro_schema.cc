@@ -186,8 +186,10 @@ class AvroParser {
 
   bool ParseField(Json& json, AvroType& record) {
     AvroField field{.name = std::string(TextOf(json, "name"))};
-    if (field.name.empty() || !json.contains("type")) return problem.Set("a field needs a \"name\" and a \"type\": " + Quoted(JsonText(json)));
-    if (!record.indexes.emplace(field.name, record.fields.size()).second) return problem.Set("it is defined twice") || problem.In(field.name);
+    if (field.name.empty() || !json.contains("type"))
+      return problem.Set("a field needs a \"name\" and a \"type\": " + Quoted(JsonText(json)));
+    if (!record.indexes.emplace(field.name, record.fields.size()).second)
+      return problem.Set("it is defined twice") || problem.In(field.name);
     CheckName(field.name);
     field.type = Parse(json["type"], record.space());
     if (field.type == nullptr) return problem.In(field.name);

@@ -13,7 +13,22 @@
 
 namespace flotilla::schemas {
 
-enum class AvroKind : uint8_t { kNull, kBoolean, kInt, kLong, kFloat, kDouble, kBytes, kString, kRecord, kEnum, kArray, kMap, kUnion, kFixed };
+enum class AvroKind : uint8_t {
+  kNull,
+  kBoolean,
+  kInt,
+  kLong,
+  kFloat,
+  kDouble,
+  kBytes,
+  kString,
+  kRecord,
+  kEnum,
+  kArray,
+  kMap,
+  kUnion,
+  kFixed
+};
 inline constexpr std::array<std::string_view, 14> kAvroKindNames = {"null",   "boolean", "int",  "long",  "float", "double", "bytes",
                                                                     "string", "record",  "enum", "array", "map",   "union",  "fixed"};
 

@@ -114,9 +114,7 @@ std::optional<std::string> AvroBytesText(const AvroType& type, std::string_view 
     if (std::ssize(bytes) > type.precision / 2 + 32) return std::nullopt;
     return DecimalText(std::string(bytes), static_cast<size_t>(type.scale));
   }
-  std::string text = ToHex(bytes);
-  for (const size_t dash : {8, 13, 18, 23}) text.insert(dash, "-");
-  return text;
+  return UuidText(bytes);
 }
 
 std::optional<std::string> ParseAvroBytes(const AvroType& type, std::string_view text) {

@@ -26,7 +26,8 @@ struct Conjunction {
 constexpr std::string_view kOpaqueKeywords[] = {"unevaluatedItems", "unevaluatedProperties", "$dynamicRef", "$recursiveRef"};
 
 bool Implies(const std::optional<NumberBound>& writer, const NumberBound& reader, int sign) {
-  return writer && (sign * writer->value > sign * reader.value || (writer->value == reader.value && (writer->exclusive || !reader.exclusive)));
+  return writer &&
+         (sign * writer->value > sign * reader.value || (writer->value == reader.value && (writer->exclusive || !reader.exclusive)));
 }
 
 class JsonComparison {
@@ -87,7 +88,8 @@ class JsonComparison {
     for (size_t type = 0; type < kJsonTypeNames.size(); ++type) {
       Conjunction typed = writer;
       typed.types &= 1U << type;
-      if (typed.types != 0 && !(AcceptsType(reader, typed, static_cast<JsonType>(type)) && AcceptsCombinations(reader, typed))) return false;
+      if (typed.types != 0 && !(AcceptsType(reader, typed, static_cast<JsonType>(type)) && AcceptsCombinations(reader, typed)))
+        return false;
     }
     return true;
   }
@@ -116,7 +118,9 @@ class JsonComparison {
     return std::ranges::any_of(writer.parts, [&](const JsonRules* part) { return Spend(1) && implies(*part); });
   }
 
-  bool Stricter(std::string_view keyword) { return problem.Set("the reader's \"" + std::string(keyword) + "\" is new, or stricter than the writer's"); }
+  bool Stricter(std::string_view keyword) {
+    return problem.Set("the reader's \"" + std::string(keyword) + "\" is new, or stricter than the writer's");
+  }
 
   bool AcceptsCount(const JsonRules& reader, const Conjunction& writer, CountRange JsonRules::* member, const std::string& what) {
     CountRange range;
@@ -128,13 +132,15 @@ class JsonComparison {
   bool AcceptsType(const JsonRules& reader, const Conjunction& writer, JsonType type) {
     if (reader.types == 0) return problem.Set("the writer allows it, and the reader does not");
     if ((reader.types & BitOf(type)) == 0) {
-      return problem.Set("the writer allows the type " + std::string(kJsonTypeNames[static_cast<size_t>(type)]) + ", and the reader does not");
+      return problem.Set("the writer allows the type " + std::string(kJsonTypeNames[static_cast<size_t>(type)]) +
+                         ", and the reader does not");
     }
     if (reader.values && type == JsonType::kNull) return !ValidateJson(reader, kNullJson, budget_) || Stricter("enum");
     if (reader.values) return Stricter("enum");
     for (const std::string_view keyword : kOpaqueKeywords) {
       const auto has_same = [&](const JsonRules& part) { return MemberOf(*part.source, keyword) == MemberOf(*reader.source, keyword); };
-      if (reader.source->contains(keyword) && MemberOf(*reader.source, keyword) != true && !AnyPart(writer, has_same)) return Stricter(keyword);
+      if (reader.source->contains(keyword) && MemberOf(*reader.source, keyword) != true && !AnyPart(writer, has_same))
+        return Stricter(keyword);
     }
     switch (type) {
       case JsonType::kInteger:
@@ -165,7 +171,9 @@ class JsonComparison {
   bool AcceptsArray(const JsonRules& reader, const Conjunction& writer) {
     if (!AcceptsCount(reader, writer, &JsonRules::item_count, "Items")) return false;
     if (reader.unique_items && !AnyPart(writer, [](const JsonRules& part) { return part.unique_items; })) return Stricter("uniqueItems");
-    const auto item = [](const JsonRules& rules, size_t i) { return i < rules.first_items.size() ? rules.first_items[i] : rules.other_items; };
+    const auto item = [](const JsonRules& rules, size_t i) {
+      return i < rules.first_items.size() ? rules.first_items[i] : rules.other_items;
+    };
     size_t listed = reader.first_items.size();
     for (const JsonRules* part : writer.parts) listed = std::max(listed, part->first_items.size());
     for (size_t i = 0; i <= listed && !AnyPart(writer, [i](const JsonRules& part) { return part.item_count.max <= i; }); ++i) {
@@ -177,7 +185,8 @@ class JsonComparison {
     const auto contains = [&](const JsonRules& part) {
       const CountRange& count = part.contains_count;
       return part.contains != nullptr && count.min >= reader.contains_count.min && count.max <= reader.contains_count.max &&
-             (reader.contains_count.max == UINT64_MAX ? Accepts(reader.contains, {part.contains}) : AreEqual(reader.contains, part.contains));
+             (reader.contains_count.max == UINT64_MAX ? Accepts(reader.contains, {part.contains})
+                                                      : AreEqual(reader.contains, part.contains));
     };
     return reader.contains == nullptr || AnyPart(writer, contains) || Stricter("contains");
   }
@@ -191,7 +200,8 @@ class JsonComparison {
     if (!Spend(2 * names.size() * (1 + writer.parts.size()))) return false;
     for (const std::string_view name : names) {
       RulesList written;
-      for (const JsonRules* part : writer.parts) std::ranges::copy(RulesOfProperty(*part, std::string(name), budget_), std::back_inserter(written));
+      for (const JsonRules* part : writer.parts)
+        std::ranges::copy(RulesOfProperty(*part, std::string(name), budget_), std::back_inserter(written));
       for (const JsonRules* read : RulesOfProperty(reader, std::string(name), budget_)) {
         if (Accepts(read, written)) continue;
         if (written.empty()) problem.Set(R"(the writer allows any value for it, because it lacks "additionalProperties": false)");
@@ -216,7 +226,8 @@ class JsonComparison {
 
   bool AcceptsObject(const JsonRules& reader, const Conjunction& writer) {
     const auto unnamed = [&](const JsonPattern* pattern, const JsonRules* read) {
-      return AnyPart(writer, [&](const JsonRules& part) { return AcceptsUnnamed(reader, part, pattern, read); }) || Accepts(read, RulesList());
+      return AnyPart(writer, [&](const JsonRules& part) { return AcceptsUnnamed(reader, part, pattern, read); }) ||
+             Accepts(read, RulesList());
     };
     for (const auto& [pattern, read] : reader.pattern_properties) {
       if (!unnamed(&pattern, read)) return Stricter("patternProperties");
@@ -259,7 +270,9 @@ class JsonComparison {
   bool AcceptsCombinations(const JsonRules& reader, const Conjunction& writer) {
     if (!std::ranges::all_of(reader.all_of, [&](const JsonRules* part) { return Accepts(part, writer); })) return false;
     if (!AcceptsAlternative(reader.any_of, writer) || !AcceptsAlternative(reader.one_of, writer)) return false;
-    const auto excludes = [&](const JsonRules& part) { return part.negated != nullptr && Accepts(part.negated, {reader.negated}, writer.types); };
+    const auto excludes = [&](const JsonRules& part) {
+      return part.negated != nullptr && Accepts(part.negated, {reader.negated}, writer.types);
+    };
     if (reader.negated != nullptr && (reader.negated->types & writer.types) != 0 && !AnyPart(writer, excludes)) return Stricter("not");
     if (reader.condition == nullptr) return true;
     const auto decides_alike = [&](const JsonRules& part) {

@@ -97,7 +97,7 @@ class JsonSchemaParser {
     if (resource == resources_.end()) resource = resources_.find(std::string(uri));
     if (resource == resources_.end()) return nullptr;
     scope.base = &resource->first;
-    const std::string fragment = PercentDecoded(reference.substr(std::min(hash + 1, reference.size()))).value_or("?");
+    const std::string fragment = cli::PercentDecoded(reference.substr(std::min(hash + 1, reference.size()))).value_or("?");
     if (fragment.empty() || fragment.front() == '/') return FollowPointer(resource->second, fragment);
     const auto anchor = anchors_.find({resource->second, fragment});
     return anchor == anchors_.end() ? nullptr : anchor->second;
@@ -120,7 +120,8 @@ class JsonSchemaParser {
     const std::string_view id = TextOf(node, node.contains("$id") ? "$id" : "id");
     const size_t hash = std::min(id.find('#'), id.size());
     if (hash > 0) scope.base = Register(ResolveUri(*scope.base, id.substr(0, hash)), node);
-    for (const std::string_view name : {id.substr(std::min(hash + 1, id.size())), TextOf(node, "$anchor"), TextOf(node, "$dynamicAnchor")}) {
+    for (const std::string_view name :
+         {id.substr(std::min(hash + 1, id.size())), TextOf(node, "$anchor"), TextOf(node, "$dynamicAnchor")}) {
       if (!name.empty()) anchors_.emplace(std::pair(resources_.at(*scope.base), name), &node);
     }
   }
@@ -233,7 +234,8 @@ class JsonSchemaParser {
     const Json* const divisor = Keyword(node, "multipleOf", &Json::is_number, "a number");
     if (divisor != nullptr && divisor->get<long double>() > 0) rules.multiple_of = divisor->get<long double>();
     rules.length = RangeOf(node, "Length");
-    if (const Json* pattern = Keyword(node, "pattern", &Json::is_string, "a string")) rules.pattern = PatternOf(pattern->get<std::string>());
+    if (const Json* pattern = Keyword(node, "pattern", &Json::is_string, "a string"))
+      rules.pattern = PatternOf(pattern->get<std::string>());
   }
 
   void ReadArray(const Json& node, const Scope& scope, JsonRules& rules) {
@@ -265,7 +267,7 @@ class JsonSchemaParser {
   }
 
   JsonSchemaParts& parts_;
-  std::map<std::string, const Json*> resources_;  // by URI
+  std::map<std::string, const Json*> resources_;                        // by URI
   std::map<std::pair<const Json*, std::string>, const Json*> anchors_;  // by resource and name
   std::map<const Json*, const JsonRules*> parsed_;
   std::deque<std::pair<JsonRules*, Scope>> unresolved_;

@@ -94,7 +94,8 @@ class JsonValidation {
     if (!Spend(text.size() / 8)) return false;
     const auto characters = static_cast<size_t>(std::ranges::count_if(text, [](char c) { return (c & 0xC0) != 0x80; }));
     if (!CheckCount(value, characters, rules.length, "characters")) return false;
-    return !rules.pattern || rules.pattern->Matches(text, budget_) != false || Fail(value, "does not match " + Quoted(rules.pattern->source));
+    return !rules.pattern || rules.pattern->Matches(text, budget_) != false ||
+           Fail(value, "does not match " + Quoted(rules.pattern->source));
   }
 
   bool CheckArray(const JsonRules& rules, const Json& value) {
@@ -139,7 +140,8 @@ class JsonValidation {
     const auto holds = [&](const JsonRules* inner) { return Holds(inner, value); };
     if (!std::ranges::all_of(rules.all_of, [&](const JsonRules* inner) { return Check(inner, value); })) return false;
     if (!rules.any_of.empty() && std::ranges::none_of(rules.any_of, holds)) return Fail(value, "satisfies no schema of anyOf");
-    if (!rules.one_of.empty() && std::ranges::count_if(rules.one_of, holds) != 1) return Fail(value, "must satisfy exactly one schema of oneOf");
+    if (!rules.one_of.empty() && std::ranges::count_if(rules.one_of, holds) != 1)
+      return Fail(value, "must satisfy exactly one schema of oneOf");
     if (rules.negated != nullptr && holds(rules.negated)) return Fail(value, "satisfies the schema of \"not\"");
     return rules.condition == nullptr || Check(holds(rules.condition) ? rules.then : rules.otherwise, value);
   }

@@ -54,7 +54,8 @@ constexpr CommonFile kCommonFiles[] = {
 
 const google::protobuf::FileDescriptor* FindWellKnownFile(std::string_view name) {
   // The generated pool also has our own files.
-  return name.starts_with("google/protobuf/") ? google::protobuf::DescriptorPool::generated_pool()->FindFileByName(std::string(name)) : nullptr;
+  return name.starts_with("google/protobuf/") ? google::protobuf::DescriptorPool::generated_pool()->FindFileByName(std::string(name))
+                                              : nullptr;
 }
 
 std::optional<std::string> FindCommonFile(std::string_view name) {

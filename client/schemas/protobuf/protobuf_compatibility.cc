@@ -88,7 +88,8 @@ class ProtobufComparison {
     const FieldDescriptor* const read = pair.reader->FindFieldByNumber(written.number());
     if (read == nullptr) {
       if (written.is_required()) Report(pair, written, "the writer requires it, and the reader does not have it");
-    } else if (WireFamilyOf(*read) != WireFamilyOf(written) || (read->message_type() != nullptr && TypeNameOf(*read) != TypeNameOf(written))) {
+    } else if (WireFamilyOf(*read) != WireFamilyOf(written) ||
+               (read->message_type() != nullptr && TypeNameOf(*read) != TypeNameOf(written))) {
       Report(pair, *read, "the writer's type " + Quoted(TypeNameOf(written)) + " cannot be read as " + Quoted(TypeNameOf(*read)));
     } else if (read->message_type() != nullptr) {
       Enqueue(*read->message_type(), *written.message_type(), read->is_map() ? pair.name + "." + read->name() : TypeNameOf(*read));
@@ -99,7 +100,8 @@ class ProtobufComparison {
 
   void CheckRequired(const Pair& pair, const FieldDescriptor& read) {
     const FieldDescriptor* const written = pair.writer->FindFieldByNumber(read.number());
-    if (read.is_required() && (written == nullptr || !written->is_required())) Report(pair, read, "the reader requires it, and the writer does not");
+    if (read.is_required() && (written == nullptr || !written->is_required()))
+      Report(pair, read, "the reader requires it, and the writer does not");
   }
 
   // The reader would keep only one of two fields that the writer can set together.
@@ -111,7 +113,8 @@ class ProtobufComparison {
       if (first == nullptr) {
         first = written;
       } else if (written->real_containing_oneof() == nullptr || written->real_containing_oneof() != first->real_containing_oneof()) {
-        Report(pair, *oneof.field(i), "the writer can set it together with " + Quoted(first->name()) + ", and the reader has both in a oneof");
+        Report(pair, *oneof.field(i),
+               "the writer can set it together with " + Quoted(first->name()) + ", and the reader has both in a oneof");
       }
     }
   }

@@ -347,7 +347,8 @@ class PlannedDecoder final : public ProtobufDecoder {
     for (int i = 0; i < type.nested_type_count(); ++i) Plan(*type.nested_type(i));
   }
 
-  client::Error Decode(const Descriptor& type, std::string_view bytes, bool with_defaults, Budget& budget, std::string& json) const override {
+  client::Error Decode(const Descriptor& type, std::string_view bytes, bool with_defaults, Budget& budget,
+                       std::string& json) const override {
     const size_t start = json.size();
     MessageWalk walk(plans_, with_defaults, std::min(budget.left(), kDecodedBytesMax), json);
     const bool ok = walk.Message(type, bytes, 0);

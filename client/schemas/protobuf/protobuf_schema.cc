@@ -53,7 +53,8 @@ client::Error CheckTokens(const std::string& text) {
     const std::string& token = tokens.current().text;
     if (token == "{" || token == "<") ++depth;
     if ((token == "}" || token == ">") && depth > 0) --depth;
-    if (depth > kProtobufNestingMax) return kInvalidSchema("it has more than " + std::to_string(kProtobufNestingMax) + " levels of nesting");
+    if (depth > kProtobufNestingMax)
+      return kInvalidSchema("it has more than " + std::to_string(kProtobufNestingMax) + " levels of nesting");
     if (tokens.current().type == pb::io::Tokenizer::TYPE_IDENTIFIER && token.size() > kIdentifierBytesMax) {
       return kInvalidSchema("the name " + Quoted(token) + " is longer than " + std::to_string(kIdentifierBytesMax) + " bytes");
     }

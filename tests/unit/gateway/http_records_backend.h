@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "client/gateway/http/backend.h"
+#include "client/gateway/cluster/backend.h"
 #include "client/gateway/net/wait.h"
 #include "flotilla/v1/consume.pb.h"
 #include "flotilla/v1/produce.pb.h"

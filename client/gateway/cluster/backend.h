@@ -1,4 +1,5 @@
-// What the routes need of the cluster. Every call is made as `caller`. Event loop thread only. Reference parameters outlive the task.
+// What the HTTP routes and the schema registry need of the cluster. Every call is made as `caller`. Event loop thread only. Reference
+// parameters outlive the task.
 #pragma once
 
 #include <cstdint>
@@ -8,7 +9,7 @@
 
 #include "client/gateway/cluster/partition_reads.h"
 
-namespace flotilla::gateway::web {
+namespace flotilla::gateway {
 
 class Backend {
  public:
@@ -44,4 +45,4 @@ class ClusterBackend final : public Backend {
   MetadataCache& metadata_;
 };
 
-}  // namespace flotilla::gateway::web
+}  // namespace flotilla::gateway

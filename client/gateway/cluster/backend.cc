@@ -1,9 +1,9 @@
-#include "client/gateway/http/backend.h"
+#include "client/gateway/cluster/backend.h"
 
 #include <utility>
 #include <vector>
 
-namespace flotilla::gateway::web {
+namespace flotilla::gateway {
 
 Task<client::Error> Backend::Call(Caller& caller, const google::protobuf::Message& request, google::protobuf::Message& response,
                                   const CallOptions& options) {
@@ -36,4 +36,4 @@ std::string ClusterBackend::LeaderOf(std::string_view topic, int32_t partition) 
   return cluster_.nodes().LeaderOf(topic, partition);
 }
 
-}  // namespace flotilla::gateway::web
+}  // namespace flotilla::gateway

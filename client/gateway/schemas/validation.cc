@@ -1,0 +1,70 @@
+#include "client/gateway/schemas/validation.h"
+
+#include <utility>
+
+namespace flotilla::gateway {
+namespace {
+
+// Runs on a worker. The batch is decompressed anew for each step, so that it takes no memory while the registry is asked.
+struct BatchCheck {
+  client::Result<client::FetchedMessage> Unpacked() const {
+    client::FetchedMessage message{.next_offset = batch.record_count, .batches = {batch}};
+    if (client::Error error = client::Unpack(&message); !error.ok()) return error;
+    return message;
+  }
+
+  void CollectNames() {
+    const client::Result<client::FetchedMessage> message = Unpacked();
+    if (message.ok()) schemas::CollectSchemaNames(*message, kSchemaNamesMax, names);
+    names.insert(schemas::KeySubjectOf(topic));
+  }
+
+  void Validate(const SchemaSet& set) {
+    const client::Result<client::FetchedMessage> message = Unpacked();
+    result = {.error = message.error()};
+    if (!message.ok()) return;
+    schemas::Budget budget = schemas::Budget::ForRecords(message->batches.front().records.size());
+    const schemas::FindSchema find = set.Finder();
+    for (client::RecordCursor record(*message); result.error.ok() && record.Next();) {
+      result = {.error = schemas::ValidateRecord(topic, level, record, find, budget),
+                .record_index = static_cast<int32_t>(record.offset())};
+    }
+  }
+
+  const std::string& topic;
+  const schemas::Validation level;
+  const client::BatchView& batch;
+  std::set<schemas::SchemaName> names = {};
+  ValidationResult result = {};
+};
+
+}  // namespace
+
+schemas::Validation ValidationOf(const v1::TopicMetadata& topic) {
+  if (HasSetting(topic, "schema_validation", "id")) return schemas::Validation::kId;
+  return HasSetting(topic, "schema_validation", "payload") ? schemas::Validation::kPayload : schemas::Validation::kOff;
+}
+
+Task<ValidationResult> ValidateBatch(SchemaService& service, Caller& caller, const v1::TopicMetadata& topic,
+                                     const client::BatchView& batch) {
+  BatchCheck check{.topic = topic.topic().topic().name(), .level = ValidationOf(topic), .batch = batch};
+  const Task<void> collect = service.workers().Run([&check] { check.CollectNames(); });
+  co_await collect;
+  const std::stop_token stop = caller.stop;
+  for (const auto freshness : {SchemaService::Freshness::kCached, SchemaService::Freshness::kCurrent}) {
+    const SchemaSet set = co_await service.Resolve(check.names, freshness, stop);
+    const Task<void> validate = service.workers().Run([&] { check.Validate(set); });
+    co_await validate;
+    const client::Error& error = check.result.error;
+    if (error.ok()) co_return check.result;
+    if (error.reason() != schemas::kInvalidRecord.reason) {
+      co_return ValidationResult{.error = schemas::kRegistryUnavailable("cannot validate the records: " + std::string(error.message()))};
+    }
+  }
+  // The cause names subjects and fields.
+  const std::string subject = check.topic + "-value";
+  const client::Error denial = co_await service.CheckRight(caller, schemas::Right::kRegister, subject);
+  co_return denial.ok() ? check.result : ValidationResult{.error = denial};
+}
+
+}  // namespace flotilla::gateway
