@@ -4,6 +4,7 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -126,6 +127,7 @@ class ConcurrentFetchCalls {
   Task<void> Run(std::vector<FetchCall> calls) {
     std::vector<Task<void>> tasks;
     tasks.reserve(calls.size());
+    for (const FetchCall& call : calls) nodes_.insert(call.address);
     for (FetchCall& call : calls) tasks.push_back(RunOne(std::move(call)));
     const Task<void> all = WhenAll(std::move(tasks), kConcurrentCallsMax);
     co_await all;
@@ -159,7 +161,7 @@ class ConcurrentFetchCalls {
   void LimitOtherCalls(const FetchCall& ended) {
     if (ended.limits.wait > Duration::zero()) {
       cancel_.request_stop();
-    } else if (!timer_ && std::any_of(ended.reads.begin(), ended.reads.end(), std::mem_fn(&PartitionRead::advances))) {
+    } else if (nodes_.size() > 1 && !timer_ && std::any_of(ended.reads.begin(), ended.reads.end(), std::mem_fn(&PartitionRead::advances))) {
       timer_.emplace(loop_, loop_.Now() + kSlowNodeTimeout, RequestStop{&cancel_});
     }
   }
@@ -171,6 +173,7 @@ class ConcurrentFetchCalls {
   Caller caller_;  // the client, cancelled by `cancel_`
   std::stop_source cancel_;
   const std::stop_callback<RequestStop> on_stop_;
+  std::set<std::string> nodes_;  // the only node is not slower than another
   std::optional<Timer> timer_;
   std::vector<v1::LeaderHint> hints_;
 };
