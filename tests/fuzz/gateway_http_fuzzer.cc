@@ -80,7 +80,8 @@ FLOTILLA_FUZZ(input) {
   EmptyCluster cluster;
   MemoryBudget memory(loop, settings.response_memory_bytes);
   ClusterAuthenticator authenticator(loop, settings, cluster);
-  const Services services{.loop = loop, .settings = settings, .backend = cluster, .response_memory = memory};
+  SchemaService schemas(loop, cluster, {}, settings.request_timeout);
+  const Services services{.loop = loop, .settings = settings, .backend = cluster, .schemas = schemas, .response_memory = memory};
   Router router(services, authenticator);
 
   for (std::string rest(input); !rest.empty();) {
@@ -96,5 +97,6 @@ FLOTILLA_FUZZ(input) {
     if (!error.ok()) break;
   }
   RunUntilDone(loop, router.Drain());
+  RunUntilDone(loop, schemas.Drain());
   CHECK_EQ(memory.used_bytes(), size_t{0});
 }

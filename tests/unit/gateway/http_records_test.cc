@@ -118,7 +118,8 @@ class HttpRecordsTest : public testing::Test {
   Settings settings_;
   RecordsBackend backend_{loop_};
   MemoryBudget memory_{loop_, settings_.response_memory_bytes};
-  RecordRoutes routes_{{.loop = loop_, .settings = settings_, .backend = backend_, .response_memory = memory_}};
+  SchemaService schemas_{loop_, backend_, {}, std::chrono::seconds(1)};
+  RecordRoutes routes_{{.loop = loop_, .settings = settings_, .backend = backend_, .schemas = schemas_, .response_memory = memory_}};
   int64_t stored_ = 0;
   int64_t scanned_ = 0;
 

@@ -104,7 +104,8 @@ class HttpRouterTest : public testing::Test {
   RouterBackend backend_{loop_};
   MemoryBudget memory_{loop_, settings_.response_memory_bytes};
   ClusterAuthenticator authenticator_{loop_, settings_, backend_};
-  const Services services_{.loop = loop_, .settings = settings_, .backend = backend_, .response_memory = memory_};
+  SchemaService schemas_{loop_, backend_, {}, std::chrono::seconds(1)};
+  const Services services_{.loop = loop_, .settings = settings_, .backend = backend_, .schemas = schemas_, .response_memory = memory_};
   const Field good_{"authorization", "Bearer good"};
 };
 

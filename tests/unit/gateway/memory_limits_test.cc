@@ -10,6 +10,7 @@
 #include "client/gateway/kafka/limits.h"
 #include "client/gateway/kafka/wire/compression.h"
 #include "client/gateway/kafka/wire/record_formats.h"
+#include "client/gateway/schemas/schema_service.h"
 
 namespace flotilla::gateway::kafka {
 namespace {
@@ -46,8 +47,11 @@ class MemoryLimitsTest : public testing::Test {
   NodePool nodes_{loop_, client_};
   Cluster cluster_{loop_, nodes_};
   MetadataCache metadata_{loop_, cluster_};
+  ClusterBackend backend_{loop_, cluster_, metadata_};
+  SchemaService schemas_{loop_, backend_, {}, std::chrono::seconds(1)};
   GatewayRegistry registry_{loop_, cluster_, GatewayInfo()};
-  const Services services_{.loop = loop_, .settings = settings_, .cluster = cluster_, .metadata = metadata_, .gateways = registry_};
+  const Services services_{
+      .loop = loop_, .settings = settings_, .cluster = cluster_, .metadata = metadata_, .gateways = registry_, .schemas = schemas_};
   ListenerState listener_{services_};
   ConnectionState connection_{.produce_streams = ProduceStreams(loop_, nodes_),
                               .read_ahead = ReadAhead({.loop = loop_,

@@ -15,6 +15,7 @@
 #include "client/gateway/kafka/limits.h"
 #include "client/gateway/kafka/server.h"
 #include "client/gateway/kafka/wire/messages.h"
+#include "client/gateway/schemas/schema_service.h"
 
 namespace flotilla::gateway::kafka {
 namespace {
@@ -92,7 +93,8 @@ class SessionTest : public testing::Test {
     table.Add(&ScriptedProduce);
     table.Add(&ScriptedHeartbeat);
     table.Add(&AcceptAlice);
-    const Services services{.loop = loop_, .settings = settings_, .cluster = cluster_, .metadata = metadata_, .gateways = registry_};
+    const Services services{
+        .loop = loop_, .settings = settings_, .cluster = cluster_, .metadata = metadata_, .gateways = registry_, .schemas = schemas_};
     server_ = std::make_unique<Server>(services, std::move(table));
   }
 
@@ -164,6 +166,8 @@ class SessionTest : public testing::Test {
   NodePool nodes_{loop_, client_};
   Cluster cluster_{loop_, nodes_};
   MetadataCache metadata_{loop_, cluster_};
+  ClusterBackend backend_{loop_, cluster_, metadata_};
+  SchemaService schemas_{loop_, backend_, {}, std::chrono::seconds(1)};
   GatewayRegistry registry_{loop_, cluster_, GatewayInfo()};
   HandlerScript script_{loop_};
   std::unique_ptr<Server> server_;

@@ -1,0 +1,1 @@
+flotilla_test(schemas_test SOURCES formats_test.cc registry_test.cc LIBRARIES flotilla_schemas)
