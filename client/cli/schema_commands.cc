@@ -82,8 +82,6 @@ struct SchemaCommand {
   }
 
   client::Result<std::string> SchemaBody() const {
-    if (arguments.file == "-" && arguments.type.empty())
-      return schemas::kBadRequest("the standard input needs --type avro, protobuf or json");
     FLOTILLA_ASSIGN_OR_RETURN_ERROR(schemas::Source source, ReadSchemaFile(session, arguments.file, arguments.type));
     for (const std::string& text : arguments.references) {
       const size_t equals = text.find('=');

@@ -107,7 +107,9 @@ client::Result<schemas::Source> ReadSchemaFile(Session& session, const std::stri
   const std::string by_name = ending == ".avsc" ? "avro" : ending == ".proto" ? "protobuf" : ending == ".json" ? "json" : "";
   const std::optional<schemas::Format> format = schemas::ParseFormat(type.empty() ? by_name : type);
   if (!format && !type.empty()) return schemas::kBadRequest("--type is " + schemas::Quoted(type) + "; use avro, protobuf or json");
-  if (!format) return schemas::kBadRequest("the type of " + schemas::Quoted(path) + " is unknown; use the ending .avsc, .proto or .json");
+  if (!format)
+    return schemas::kBadRequest("the type of " + schemas::Quoted(path) +
+                                " is unknown; use the ending .avsc, .proto or .json, or with `flotilla schema` the option --type");
   FLOTILLA_ASSIGN_OR_RETURN_ERROR(std::string text, ReadWholeText(session, path, /*is_json=*/true));
   if (text.size() > schemas::kSchemaBytesMax)
     return schemas::kSchemaTooLarge("the schema is larger than " + ByteText(schemas::kSchemaBytesMax));

@@ -190,6 +190,10 @@ client::Result<RecordEncoder> RecordEncoder::Make(FoundPointer key, FoundPointer
   return encoder;
 }
 
+size_t RecordEncoder::schema_bytes() const {
+  return (key_ ? key_->schema->description().bytes : 0) + (value_ ? value_->schema->description().bytes : 0);
+}
+
 client::Error RecordEncoder::Encode(cli::OwnedRecord& record) const {
   for (const bool is_key : {true, false}) {
     const FoundPointer& found = is_key ? key_ : value_;

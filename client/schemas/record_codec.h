@@ -72,6 +72,8 @@ class RecordEncoder {
   static client::Result<RecordEncoder> Make(FoundPointer key, FoundPointer value, std::string_view message);
 
   cli::JsonParts parts() const { return {.key = key_ != nullptr, .value = value_ != nullptr}; }
+  // Encoding a record may take as long as reading the schemas.
+  size_t schema_bytes() const;
   // INVALID_RECORD. It drops the headers with the schema ids of those parts.
   client::Error Encode(cli::OwnedRecord& record) const;
 

@@ -216,6 +216,9 @@ class ProduceHandler {
   // Encoding runs on a worker. Other steps are short, and are followed by a yield.
   Task<client::Error> RunStep(std::function<client::Error()> step) {
     if (!encoder_) co_return step();
+    if (context_.caller.stop.stop_requested()) co_return CancelledError();
+    if (services_.loop.Now() >= deadline_)
+      co_return RequestTimedOut(services_.settings, "the records were not encoded", client::Retry::kSafe);
     client::Error error;
     const Task<void> job = services_.schemas.workers().Run([&] { error = step(); });
     co_await job;
@@ -262,7 +265,7 @@ class ProduceHandler {
       ended = !*next;
       if (!*next) break;
       const std::string_view line = **next;
-      step_bytes += line.size() + 1;
+      step_bytes += line.size() + 1 + (encoder_ ? encoder_->schema_bytes() / 16 : 0);
       if (line.find_first_not_of(" \t\r") == std::string_view::npos) continue;
       client::Result<cli::OwnedRecord> record = RecordOfLine(line, query_);
       const client::Error error = record.ok() ? Add(*std::move(record), static_cast<uint32_t>(input.line_number())) : record.error();

@@ -67,7 +67,7 @@ void SetBatchError(const wire::BatchError& error, wire::ProduceResponsePartition
 
 client::BatchView ViewOf(const ProduceItem& item) {
   return {.record_count = item.header.record_count(),
-          .codec = static_cast<client::Codec>(item.header.codec()),
+          .codec = item.header.codec() == v1::CODEC_UNSPECIFIED ? client::Codec::kNone : static_cast<client::Codec>(item.header.codec()),
           .uncompressed_bytes = static_cast<size_t>(item.header.uncompressed_bytes()),
           .records = item.content.view()};
 }
@@ -213,6 +213,9 @@ class ProduceOperation {
         const client::BatchView view = ViewOf(batch.item);
         const ValidationResult checked = co_await ValidateBatch(context_.schemas(), context_.caller(), **topic, view);
         verdict = checked;
+        if (verdict.error.reason() == schemas::kRegistryUnavailable.reason) {
+          context_.LogWarning("cannot validate a batch: topic=" + Escaped(*batch.topic), verdict.error.message());
+        }
       }
       if (verdict.error.ok()) continue;
       SetValidationError(verdict, *batch.result);

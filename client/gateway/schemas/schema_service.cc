@@ -57,7 +57,7 @@ void AddChecks(const schemas::Access::Question& question, v1::CheckAccessRequest
   *request.add_batch() = wanted;
 }
 
-// What a user sees of a schema: the subjects that the user may see.
+// The schema with only the topic's own subjects, or else with those that the user may see. An error if there are none.
 schemas::FoundPointer Restricted(const schemas::FoundPointer& found, const std::string& topic, schemas::Access& access) {
   const auto is_hidden = [&](const schemas::SubjectVersion& one) {
     return schemas::TopicOfSubject(one.subject) != topic && !access.Allows(schemas::Right::kSee, one.subject);
@@ -193,7 +193,7 @@ Task<SchemaSet> SchemaService::Resolve(const std::set<schemas::SchemaName>& name
     ClearCache();
     refresh_at_ = loop_.Now() + kRemoteRefreshInterval;
   }
-  // A cache that was not used for a while is not even used once more.
+  // A busy cache is refreshed in the background. An idle one may be of any age.
   if (freshness == Freshness::kCached && (loop_.Now() < refresh_at_ + kOwnRefreshInterval)) TakeCached(missing, set);
   if (missing.empty() && !names.empty() && loop_.Now() >= refresh_at_) background_.Spawn(SyncInBackground());
   if (missing.empty()) co_return std::move(set);
@@ -224,8 +224,7 @@ Task<SchemaSet> SchemaService::Resolve(const std::set<schemas::SchemaName>& name
 
 Task<SchemaSet> SchemaService::ResolveFor(Caller& caller, const std::string& topic, const std::set<schemas::SchemaName>& names) {
   // In another registry each lookup costs several requests.
-  const bool names_subject = std::ranges::any_of(names, [](const schemas::SchemaName& name) { return !name.subject.empty(); });
-  const Freshness freshness = is_remote() && !names_subject ? Freshness::kCached : Freshness::kCurrent;
+  const Freshness freshness = is_remote() ? Freshness::kCached : Freshness::kCurrent;
   const std::stop_token stop = caller.stop;
   SchemaSet set = co_await Resolve(names, freshness, stop);
   schemas::Access access;

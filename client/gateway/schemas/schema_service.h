@@ -34,7 +34,7 @@ class SchemaService {
   Task<client::Result<std::string>> Call(Caller& caller, const schemas::ApiRequest& request, bool read_only);
   // No grants are checked. A lookup that fails has its error in the set.
   Task<SchemaSet> Resolve(const std::set<schemas::SchemaName>& names, Freshness freshness, std::stop_token stop);
-  // The same for a user who may read or write `topic`. A schema that the user may not see has an error.
+  // The same for a user who may read `topic`. A schema that the user may not see has an error.
   Task<SchemaSet> ResolveFor(Caller& caller, const std::string& topic, const std::set<schemas::SchemaName>& names);
   // PERMISSION_DENIED.
   Task<client::Error> CheckRight(Caller& caller, schemas::Right right, std::string subject);

@@ -58,7 +58,9 @@ Task<ValidationResult> ValidateBatch(SchemaService& service, Caller& caller, con
     const client::Error& error = check.result.error;
     if (error.ok()) co_return check.result;
     if (error.reason() != schemas::kInvalidRecord.reason) {
-      co_return ValidationResult{.error = schemas::kRegistryUnavailable("cannot validate the records: " + std::string(error.message()))};
+      co_return ValidationResult{.error =
+                                     client::Error(client::ErrorCode::kUnavailable, schemas::kRegistryUnavailable.reason,
+                                                   client::Retry::kSafe, "cannot validate the records: " + std::string(error.message()))};
     }
   }
   // The cause names subjects and fields.

@@ -1,6 +1,6 @@
 // JSON to Avro's binary encoding. It reads the text, because a tree would round long numbers.
 #include <algorithm>
-#include <cmath>
+#include <cstdlib>
 
 #include "client/schemas/avro/avro_type.h"
 #include "client/schemas/avro/logical_text.h"
@@ -38,6 +38,16 @@ std::string ExpectedJson(const AvroType& type) {
   return (type.kind == AvroKind::kEnum ? "a symbol of " : "a value of the type ") + Quoted(type.name);
 }
 
+// Whether decoding would show another number.
+bool Rounds(AvroKind kind, std::string_view number) {
+  if (kind != AvroKind::kFloat && kind != AvroKind::kDouble) return false;
+  const std::string text(number);
+  std::string shown;
+  if (kind == AvroKind::kFloat) AppendNumber(std::strtof(text.c_str(), nullptr), shown);
+  else AppendNumber(std::strtod(text.c_str(), nullptr), shown);
+  return std::strtold(shown.c_str(), nullptr) != std::strtold(text.c_str(), nullptr);
+}
+
 class AvroEncoder {
  public:
   AvroEncoder(Budget& budget, std::string& out) : budget_(budget), out_(out) {}
@@ -53,7 +63,9 @@ class AvroEncoder {
   };
 
   bool Value(const AvroType& type, const Input& in) {
-    if (!budget_.Spend(Budget::kStep + in.json.size())) return problem.Set(kTooComplexToCheck);
+    const auto digits = static_cast<size_t>(type.precision);
+    if (!budget_.Spend(Budget::kStep + in.json.size() + digits * digits / 16)) return problem.Set(kTooComplexToCheck);
+    if (out_.size() > kDecodedBytesMax) return problem.Set("with its defaults the record is too large");
     if (in.depth > kRecordDepthMax) return problem.Set(kTooDeep);
     if (type.kind == AvroKind::kUnion) return Union(type, in);
     if (type.kind == AvroKind::kRecord && in.json.front() == '{') return Record(type, in);
@@ -160,8 +172,11 @@ class AvroEncoder {
     return false;
   }
 
-  // The first branch that takes the value, or else the branch that the value names.
+  // The first branch that takes the value, or else the branch that the value names. A number prefers a branch that does not round it.
   bool Union(const AvroType& type, const Input& in) {
+    for (size_t i = 0; i < type.members.size() && in.json.find_first_of("-0123456789") == 0 && budget_.left() > 0; ++i) {
+      if (!Rounds(type.members[i]->kind, in.json) && Branch(type, i, in)) return true;
+    }
     std::vector<Problem> failures;  // of the branches besides null
     for (size_t i = 0; i < type.members.size(); ++i) {
       if (Branch(type, i, in)) return true;

@@ -14,9 +14,8 @@ bool IsPromotion(AvroKind writer, AvroKind reader) {
 
 bool NamesMatch(const AvroType& reader, const AvroType& writer) {
   if (reader.short_name() == writer.short_name()) return true;
-  if (reader.aliases.empty()) return false;
-  const std::string full_name = (writer.space().empty() ? "." : "") + writer.name;
-  return std::ranges::binary_search(reader.aliases, reader.space() == writer.space() ? std::string(writer.short_name()) : full_name);
+  if (reader.space() == writer.space()) return std::ranges::binary_search(reader.aliases, writer.short_name());
+  return !writer.space().empty() && std::ranges::binary_search(reader.aliases, writer.name);
 }
 
 class AvroResolution {

@@ -54,7 +54,7 @@ struct AvroType {
   AvroKind kind = AvroKind::kNull;
   // The full name of a named type, else the name of the kind.
   std::string name;
-  // Sorted. Those in the type's own namespace are short, and those in none begin with a dot.
+  // Sorted. Those in the type's own namespace are short.
   std::vector<std::string> aliases;
   std::vector<AvroField> fields;
   std::vector<std::string> symbols;

@@ -15,8 +15,12 @@ using google::protobuf::util::TimeUtil;
 constexpr int64_t kSecondsPerDay = 86'400;
 constexpr int64_t kNanosPerSecond = 1'000'000'000;
 constexpr size_t kDateSize = 10;
+constexpr uint64_t kSixteenDigits = 10'000'000'000'000'000;
 
 int64_t UnitsPerSecond(const AvroType& type) { return type.scale == 3 ? 1'000 : type.scale == 6 ? 1'000'000 : kNanosPerSecond; }
+
+// A fixed may be larger than its precision needs.
+int BytesMaxOfDecimal(const AvroType& type) { return type.precision / 2 + 32; }
 
 bool IsNegative(std::string_view bytes) { return !bytes.empty() && (bytes.front() & 0x80) != 0; }
 
@@ -34,14 +38,15 @@ std::string DecimalText(std::string bytes, size_t scale) {
   if (negative) Negate(bytes);
   std::string text;  // backwards
   for (size_t first = bytes.find_first_not_of('\0'); first != std::string::npos; first = bytes.find_first_not_of('\0', first)) {
-    unsigned rest = 0;
+    uint64_t rest = 0;
     for (size_t i = first; i < bytes.size(); ++i) {
       rest = rest << 8U | static_cast<uint8_t>(bytes[i]);
-      bytes[i] = static_cast<char>(rest / 10);
-      rest %= 10;
+      bytes[i] = static_cast<char>(rest / kSixteenDigits);
+      rest %= kSixteenDigits;
     }
-    text += static_cast<char>('0' + rest);
+    for (int digit = 0; digit < 16; ++digit, rest /= 10) text += static_cast<char>('0' + rest % 10);
   }
+  text.erase(text.find_last_not_of('0') + 1);
   text.resize(std::max(text.size(), scale + 1), '0');
   if (scale > 0) text.insert(scale, ".");
   if (negative) text += '-';
@@ -74,7 +79,7 @@ std::optional<std::string> ParseDecimalBytes(const AvroType& type, std::string_v
   const char sign = bytes.front();
   while (bytes.size() > 1 && bytes.front() == sign && IsNegative(bytes) == IsNegative(bytes.substr(1, 1))) bytes.erase(0, 1);
   if (type.kind != AvroKind::kFixed) return bytes;
-  if (bytes.size() > type.fixed_bytes || type.fixed_bytes > kSchemaBytesMax) return std::nullopt;
+  if (bytes.size() > type.fixed_bytes || std::cmp_greater(type.fixed_bytes, BytesMaxOfDecimal(type))) return std::nullopt;
   return std::string(type.fixed_bytes - bytes.size(), sign) + bytes;
 }
 
@@ -111,7 +116,7 @@ std::optional<int64_t> ParseAvroTime(const AvroType& type, std::string_view text
 
 std::optional<std::string> AvroBytesText(const AvroType& type, std::string_view bytes) {
   if (type.logical == AvroLogical::kDecimal) {
-    if (std::ssize(bytes) > type.precision / 2 + 32) return std::nullopt;
+    if (std::ssize(bytes) > BytesMaxOfDecimal(type)) return std::nullopt;
     return DecimalText(std::string(bytes), static_cast<size_t>(type.scale));
   }
   return UuidText(bytes);

@@ -22,8 +22,7 @@ struct Conjunction {
   unsigned types = kAllJsonTypes;
 };
 
-// Keywords that are not interpreted. The writer must have the same.
-constexpr std::string_view kOpaqueKeywords[] = {"unevaluatedItems", "unevaluatedProperties", "$dynamicRef", "$recursiveRef"};
+size_t StepsToRead(const Json& json) { return 1 + JsonText(json).size() / 8; }
 
 bool Implies(const std::optional<NumberBound>& writer, const NumberBound& reader, int sign) {
   return writer &&
@@ -96,7 +95,7 @@ class JsonComparison {
 
   bool AcceptsValues(const JsonRules& reader, const Conjunction& writer, const std::vector<const Json*>& values) {
     for (const Json* value : values) {
-      if (!Spend(1)) return false;
+      if (!Spend((1 + writer.parts.size()) * StepsToRead(*value))) return false;
       if (!ValidateJson(reader, *value, budget_)) continue;
       const auto allows = [&](const JsonRules* part) { return !ValidateJson(*part, *value, budget_); };
       if (std::ranges::all_of(writer.parts, allows)) return problem.Set("the reader does not allow the value " + Quoted(JsonText(*value)));
@@ -137,10 +136,9 @@ class JsonComparison {
     }
     if (reader.values && type == JsonType::kNull) return !ValidateJson(reader, kNullJson, budget_) || Stricter("enum");
     if (reader.values) return Stricter("enum");
-    for (const std::string_view keyword : kOpaqueKeywords) {
-      const auto has_same = [&](const JsonRules& part) { return MemberOf(*part.source, keyword) == MemberOf(*reader.source, keyword); };
-      if (reader.source->contains(keyword) && MemberOf(*reader.source, keyword) != true && !AnyPart(writer, has_same))
-        return Stricter(keyword);
+    const auto is_same = [&](const JsonRules& part) { return Spend(StepsToRead(*reader.source)) && *part.source == *reader.source; };
+    if (reader.is_opaque && !AnyPart(writer, is_same)) {
+      return problem.Set("the reader has changed, and has a dynamic reference or an \"unevaluated\" keyword, which cannot be compared");
     }
     switch (type) {
       case JsonType::kInteger:
@@ -199,6 +197,7 @@ class JsonComparison {
     }
     if (!Spend(2 * names.size() * (1 + writer.parts.size()))) return false;
     for (const std::string_view name : names) {
+      if (!Spend(name.size() / 256 * (1 + writer.parts.size()))) return false;
       RulesList written;
       for (const JsonRules* part : writer.parts)
         std::ranges::copy(RulesOfProperty(*part, std::string(name), budget_), std::back_inserter(written));
@@ -234,6 +233,7 @@ class JsonComparison {
     }
     if (!unnamed(nullptr, reader.other_properties)) return Stricter("additionalProperties");
     for (const std::string& name : reader.required) {
+      if (!Spend(1 + name.size() / 256)) return false;
       // As in Confluent's registry, a consumer is expected to use the default.
       const auto declared = reader.properties.find(name);
       if (declared != reader.properties.end() && declared->second->source->contains("default")) continue;

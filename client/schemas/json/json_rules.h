@@ -45,6 +45,8 @@ struct CountRange {
 // One schema or subschema. A null pointer to another one allows everything. The schema owns all that is pointed to.
 struct JsonRules {
   const Json* source = nullptr;
+  // It has a keyword that is not interpreted: a dynamic reference, or "unevaluated..." beside other subschemas.
+  bool is_opaque = false;
   unsigned types = kAllJsonTypes;
   // Of enum and const.
   std::optional<std::vector<const Json*>> values;
@@ -87,7 +89,7 @@ bool IsMultiple(long double number, long double divisor);
 // The subschemas that apply to a property.
 std::vector<const JsonRules*> RulesOfProperty(const JsonRules& rules, const std::string& name, Budget& budget);
 
-// Nothing: `value` is valid. It ignores format, unevaluatedItems, unevaluatedProperties, dynamic references and unsupported patterns.
+// Nothing: `value` is valid. It ignores "format", opaque keywords and unsupported patterns.
 std::optional<Problem> ValidateJson(const JsonRules& rules, const Json& value, Budget& budget);
 
 // Proves that `reader` accepts every value that `writer` does. What it cannot prove is a problem.

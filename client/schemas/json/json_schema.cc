@@ -152,7 +152,21 @@ class JsonSchemaParser {
     rules.condition = RulesAt(node, "if", scope);
     rules.then = RulesAt(node, "then", scope);
     rules.otherwise = RulesAt(node, "else", scope);
+    ReadUnevaluated(node, scope, rules);
     return &rules;
+  }
+
+  // Without another subschema for the same value, what is not evaluated is what is additional.
+  void ReadUnevaluated(const Json& node, const Scope& scope, JsonRules& rules) {
+    constexpr std::array kInPlace = {"$ref", "allOf", "anyOf", "oneOf", "if", "dependentSchemas", "contains"};
+    const bool is_alone = std::ranges::none_of(kInPlace, [&node](const char* keyword) { return node.contains(keyword); });
+    rules.is_opaque = node.contains("$dynamicRef") || node.contains("$recursiveRef");
+    for (const auto& [keyword, others] :
+         {std::pair{"unevaluatedItems", &rules.other_items}, {"unevaluatedProperties", &rules.other_properties}}) {
+      if (*others != nullptr || !node.contains(keyword) || MemberOf(node, keyword) == true) continue;
+      if (is_alone) *others = RulesAt(node, keyword, scope);
+      else rules.is_opaque = true;
+    }
   }
 
   const JsonRules* RulesAt(const Json& node, std::string_view name, const Scope& scope) {

@@ -155,9 +155,8 @@ class JsonValidation {
 
 std::optional<bool> JsonPattern::Matches(const std::string& text, Budget& budget) const {
   // RE2's slowest engine takes the product of the two sizes.
-  if (compiled == nullptr || !budget.Spend(Budget::kStep + text.size() * (1 + static_cast<size_t>(compiled->ProgramSize()) / 16))) {
-    return std::nullopt;
-  }
+  const size_t cost = compiled == nullptr ? 0 : text.size() * (1 + static_cast<size_t>(compiled->ProgramSize()) / 16);
+  if (!budget.Spend(Budget::kStep + cost) || compiled == nullptr) return std::nullopt;
   return RE2::PartialMatch(text, *compiled);
 }
 

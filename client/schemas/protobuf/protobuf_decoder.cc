@@ -1,6 +1,7 @@
 #include "client/schemas/protobuf/protobuf_decoder.h"
 
 #include <google/protobuf/descriptor.h>
+#include <google/protobuf/descriptor.pb.h>
 #include <google/protobuf/util/time_util.h>
 #include <google/protobuf/wire_format_lite.h>
 
@@ -30,6 +31,7 @@ struct FieldPlan {
   int number = 0;
   FieldDescriptor::Type type = FieldDescriptor::TYPE_INT32;
   Wire::WireType wire_type = Wire::WIRETYPE_VARINT;
+bool is_closed_enum = false;
   // "\"name\":"
   std::string json_name;
 };
@@ -82,6 +84,11 @@ bool TakeItem(std::string_view& in, uint64_t tag, size_t depth, Item& item) {
   }
 }
 
+// In proto2 such a value counts as an unknown field.
+bool IsUndeclaredEnum(const FieldPlan& plan, uint64_t number) {
+  return plan.is_closed_enum && plan.field->enum_type()->FindValueByNumber(static_cast<int32_t>(number)) == nullptr;
+}
+
 // A later member of a oneof clears the others.
 void DropReplacedMembers(std::vector<Item>& items) {
   std::map<const google::protobuf::OneofDescriptor*, const FieldPlan*> last;  // null: another member came in between
@@ -128,7 +135,8 @@ class MessageWalk {
       item.plan = &*found;
       item.packed = static_cast<int>(tag & 7U) != found->wire_type;
       if (item.packed && ((tag & 7U) != Wire::WIRETYPE_LENGTH_DELIMITED || !found->field->is_packable())) continue;
-      oneof_items += found->field->real_containing_oneof() != nullptr ? 1 : 0;
+      if (!item.packed && IsUndeclaredEnum(*found, item.number) && !found->field->containing_type()->options().map_entry()) continue;
+oneof_items += found->field->real_containing_oneof() != nullptr ? 1 : 0;
       items.push_back(item);
     }
     if (oneof_items > 1) DropReplacedMembers(items);
@@ -179,7 +187,8 @@ class MessageWalk {
         Item element = plain ? item : Item();
         if (!plain && !TakeItem(packed, 8U | plan.wire_type, 0, element)) return problem.Set(kNotProtobuf);
         if (json_.size() > end_) return problem.Set(kTooLarge);
-        Separate();
+if (IsUndeclaredEnum(plan, element.number)) continue;
+Separate();
         if (!Value(plan, element, depth)) return false;
       }
     }
@@ -195,8 +204,9 @@ class MessageWalk {
       std::vector<Item> entry;
       const size_t start = json_.size();
       if (!Split(entry_plan, item.bytes, entry) || !Field(entry_plan.fields[0], ItemsOf(entry, entry_plan.fields[0]), depth)) return false;
-      entries[json_[start] == '"' ? json_.substr(start) : '"' + json_.substr(start) + '"'] = std::move(entry);
-      json_.resize(start);
+      const std::string key = json_[start] == '"' ? json_.substr(start) : '"' + json_.substr(start) + '"';
+json_.resize(start);
+if (!IsUndeclaredEnum(entry_plan.fields[1], LastOf(entry, entry_plan.fields[1]).number)) entries[key] = std::move(entry);
     }
     json_ += '{';
     for (const auto& [key, entry] : entries) {
@@ -335,7 +345,8 @@ class PlannedDecoder final : public ProtobufDecoder {
                              .number = field->number(),
                              .type = field->type(),
                              .wire_type = Wire::WireTypeForFieldType(static_cast<Wire::FieldType>(field->type())),
-                             .json_name = '"' + field->name() + "\":"});
+                             .is_closed_enum = field->enum_type() != nullptr && type.file()->syntax() == google::protobuf::FileDescriptor::SYNTAX_PROTO2,
+.json_name = '"' + field->name() + "\":"});
     }
     std::ranges::sort(plan.fields, {}, &FieldPlan::number);
     for (const FieldPlan& field : plan.fields) {

@@ -77,6 +77,7 @@ std::string DigestOf(const Schema& schema, std::vector<Reference> references) {
 }
 
 bool Registry::Apply(std::string_view key_text, std::optional<std::string_view> value_text) {
+  if (value_text == "") value_text.reset();  // as Karapace writes a tombstone
   const client::Result<Json> key = ParseJson(key_text);
   const client::Result<Json> value = ParseJson(value_text.value_or("null"));
   if (!key.ok() || !value.ok()) return false;

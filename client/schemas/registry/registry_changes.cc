@@ -195,7 +195,11 @@ ApiResult RegisterSchema(const ApiCall& call) {
   if (const Version* taken = call.registry.Find(name.subject, name.version); taken != nullptr && taken->id != version.id) {
     return kNotPermitted("version " + std::to_string(number) + " of " + Quoted(call.subject) + " has another schema");
   }
-  return ApiReply{JsonText(call.VersionJson({name, &version})), {call.registry.VersionRecord(name, &version)}};
+  ApiReply reply{JsonText(call.VersionJson({name, &version})), {call.registry.VersionRecord(name, &version)}};
+  // A record that could not be read back would leave its id free.
+  if (reply.body.size() > kJsonTreeBytesMax - kSchemaBytesMax)
+    return kSchemaTooLarge("as JSON, the schema and its references are too large");
+  return reply;
 }
 
 ApiResult TestCompatibility(const ApiCall& call) {

@@ -88,6 +88,11 @@ TEST(AvroTest, EncodingNamesTheFieldInsideAUnion) {
   EXPECT_EQ(RoundTrip(schema, R"({"next":{"m":1}})"), "field next.m: 'R' has no such field");
 }
 
+TEST(AvroTest, AUnionDoesNotRoundANumberIfABranchHoldsIt) {
+  const SchemaPointer schema = Parsed(Format::kAvro, R"(["float","double","long"])");
+  for (const char* number : {"0.1", "0.123456789012", "9007199254740993"}) EXPECT_EQ(RoundTrip(schema, number), number);
+}
+
 TEST(AvroTest, ASmallRecordCannotDecodeToAHugeOrDeepValue) {
   std::string count;
   AppendZigzag(INT64_MAX, count);
@@ -190,6 +195,17 @@ TEST(JsonSchemaTest, ANewPropertyNeedsAClosedWriter) {
       "");
   EXPECT_THAT(Incompatibility(Format::kJson, reader, R"({"type":"object","properties":{"b":{"type":"integer"}}})"),
               HasSubstr("field a: the writer allows any value"));
+}
+
+TEST(JsonSchemaTest, UnevaluatedPropertiesCloseAnObject) {
+  const std::string small = R"({"properties":{"a":{}},"unevaluatedProperties":false})";
+  const std::string large = R"({"properties":{"a":{},"b":{}},"unevaluatedProperties":false})";
+  EXPECT_EQ(Incompatibility(Format::kJson, large, small), "");
+  EXPECT_EQ(Incompatibility(Format::kJson, small, large), "field b: the writer allows it, and the reader does not");
+  const auto combined = [](const std::string& inner) {
+    return R"({"allOf":[{"properties":{)" + inner + R"(}}],"unevaluatedProperties":false})";
+  };
+  EXPECT_THAT(Incompatibility(Format::kJson, combined(""), combined(R"("a":{})")), HasSubstr("cannot be compared"));
 }
 
 TEST(JsonSchemaTest, RecursiveSchemasAreCompared) {
