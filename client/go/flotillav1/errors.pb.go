@@ -354,7 +354,7 @@ const (
 	// ALREADY_EXISTS. Balancing is under way; CancelBalance ends it.
 	ErrorReason_ERROR_REASON_BALANCE_UNDER_WAY ErrorReason = 135
 	// FAILED_PRECONDITION. The node was removed from the cluster, for good: it can come back only with an empty data
-	// directory, as a new node. Metadata: node_id.
+	// directory, as a new node. Metadata: node_id; after a metadata recovery also metadata_recovered_at_ms.
 	ErrorReason_ERROR_REASON_NODE_REMOVED ErrorReason = 136
 	// FAILED_PRECONDITION. A majority of the partition's replicas is there and sound: it goes on by itself, and nothing
 	// has to be given up. Metadata: topic, partition.

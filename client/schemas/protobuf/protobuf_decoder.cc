@@ -31,7 +31,7 @@ struct FieldPlan {
   int number = 0;
   FieldDescriptor::Type type = FieldDescriptor::TYPE_INT32;
   Wire::WireType wire_type = Wire::WIRETYPE_VARINT;
-bool is_closed_enum = false;
+  bool is_closed_enum = false;
   // "\"name\":"
   std::string json_name;
 };
@@ -136,7 +136,7 @@ class MessageWalk {
       item.packed = static_cast<int>(tag & 7U) != found->wire_type;
       if (item.packed && ((tag & 7U) != Wire::WIRETYPE_LENGTH_DELIMITED || !found->field->is_packable())) continue;
       if (!item.packed && IsUndeclaredEnum(*found, item.number) && !found->field->containing_type()->options().map_entry()) continue;
-oneof_items += found->field->real_containing_oneof() != nullptr ? 1 : 0;
+      oneof_items += found->field->real_containing_oneof() != nullptr ? 1 : 0;
       items.push_back(item);
     }
     if (oneof_items > 1) DropReplacedMembers(items);
@@ -187,8 +187,8 @@ oneof_items += found->field->real_containing_oneof() != nullptr ? 1 : 0;
         Item element = plain ? item : Item();
         if (!plain && !TakeItem(packed, 8U | plan.wire_type, 0, element)) return problem.Set(kNotProtobuf);
         if (json_.size() > end_) return problem.Set(kTooLarge);
-if (IsUndeclaredEnum(plan, element.number)) continue;
-Separate();
+        if (IsUndeclaredEnum(plan, element.number)) continue;
+        Separate();
         if (!Value(plan, element, depth)) return false;
       }
     }
@@ -205,8 +205,8 @@ Separate();
       const size_t start = json_.size();
       if (!Split(entry_plan, item.bytes, entry) || !Field(entry_plan.fields[0], ItemsOf(entry, entry_plan.fields[0]), depth)) return false;
       const std::string key = json_[start] == '"' ? json_.substr(start) : '"' + json_.substr(start) + '"';
-json_.resize(start);
-if (!IsUndeclaredEnum(entry_plan.fields[1], LastOf(entry, entry_plan.fields[1]).number)) entries[key] = std::move(entry);
+      json_.resize(start);
+      if (!IsUndeclaredEnum(entry_plan.fields[1], LastOf(entry, entry_plan.fields[1]).number)) entries[key] = std::move(entry);
     }
     json_ += '{';
     for (const auto& [key, entry] : entries) {
@@ -341,12 +341,13 @@ class PlannedDecoder final : public ProtobufDecoder {
     MessagePlan& plan = plans_[&type];
     for (int i = 0; i < type.field_count(); ++i) {
       const FieldDescriptor* const field = type.field(i);
-      plan.fields.push_back({.field = field,
-                             .number = field->number(),
-                             .type = field->type(),
-                             .wire_type = Wire::WireTypeForFieldType(static_cast<Wire::FieldType>(field->type())),
-                             .is_closed_enum = field->enum_type() != nullptr && type.file()->syntax() == google::protobuf::FileDescriptor::SYNTAX_PROTO2,
-.json_name = '"' + field->name() + "\":"});
+      plan.fields.push_back(
+          {.field = field,
+           .number = field->number(),
+           .type = field->type(),
+           .wire_type = Wire::WireTypeForFieldType(static_cast<Wire::FieldType>(field->type())),
+           .is_closed_enum = field->enum_type() != nullptr && type.file()->syntax() == google::protobuf::FileDescriptor::SYNTAX_PROTO2,
+           .json_name = '"' + field->name() + "\":"});
     }
     std::ranges::sort(plan.fields, {}, &FieldPlan::number);
     for (const FieldPlan& field : plan.fields) {
