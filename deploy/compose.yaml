@@ -1,4 +1,5 @@
-# Three nodes, a gateway and the console, for development. deploy/image.sh makes the image.
+# Three nodes, and a gateway with the console and the schema registry, for development.
+# deploy/image.sh makes the image.
 #
 #   docker compose -f deploy/compose.yaml up --detach
 #   docker compose -f deploy/compose.yaml exec node1 flotilla cluster health
@@ -49,7 +50,8 @@ services:
 
   gateway:
     image: ${FLOTILLA_IMAGE:-flotilla:latest}
-    # For Kafka clients in other containers, set FLOTILLA_KAFKA_HOST=gateway.
+    # For Kafka clients in other containers, set FLOTILLA_KAFKA_HOST=gateway. Their schema.registry.url is
+    # http://gateway:9653.
     command:
       - flotilla-gateway
       - --brokers=node1:9650,node2:9650,node3:9650

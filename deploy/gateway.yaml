@@ -21,12 +21,16 @@ kafka:
   # 0: the cluster assigns a broker id to the advertised address, and remembers it.
   #broker_id: 0
 
-# The HTTP API and the web console. Remove the section to turn them off.
+# The HTTP API, the schema registry and the web console. Remove the section to turn them off.
 http:
   # Callers on other machines need another host here, such as 0.0.0.0, and the gateway's DNS names in
   # http.hosts.
   listen: 127.0.0.1:9653
   #read_only: false
+
+schemas:
+  # The topic of the schema registry. The gateway's user needs create, read and write on it.
+  #topic: _schemas
 
 # TLS on the Kafka and HTTP listeners. These files are reloaded when they change.
 tls:

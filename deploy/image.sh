@@ -53,7 +53,7 @@ make_tree() {
   if grep 'not found' <<<"$loaded" >&2; then fail "this machine lacks the libraries above; run this where the package was made"; fi
   mapfile -t libraries < <(sed -n 's|.*[[:space:]]\(/[^ ]*\) (0x.*|\1|p' <<<"$loaded" | sort -u)
   add_from_machine "${tools[@]}" "${libraries[@]}"
-  # For backups to S3. The machine's own bundle is not used, because it may have private authorities.
+  # For S3 and for schemas.registry_url. The machine's own bundle is not used, because it may have private authorities.
   [ -d /usr/share/ca-certificates/mozilla ] || fail "install the package ca-certificates"
   install -d "$tree/etc/ssl/certs"
   awk 1 /usr/share/ca-certificates/mozilla/*.crt >"$tree/etc/ssl/certs/ca-certificates.crt"

@@ -97,12 +97,16 @@ class DevGatewayTest(unittest.TestCase):
         self.assertEqual((printed.count("hello, world"), printed.count("hello from Kafka")), (2, 1), printed)
         self.assertIn(f"broker 7 at {kafka_address}", output("kcat", "-b", kafka_address, "-L", timeout=PATIENCE_S))
 
-    def test_it_prints_the_address_of_the_console(self):
+    def test_it_prints_the_address_of_the_console_which_also_serves_the_schema_registry(self):
         node = self.start(port=0)
         node.wait_until_ready()
         console = re.fullmatch(r"  console: (http://127\.0\.0\.1:\d+/)\n", node.process.stdout.readline())[1]
-        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(console, timeout=PATIENCE_S) as page:
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        with opener.open(console, timeout=PATIENCE_S) as page:
             self.assertEqual(page.headers.get_content_type(), "text/html")
+        request = urllib.request.Request(f"{console}subjects/a/versions", rb'{"schema": "\"long\""}', {"Content-Type": "application/json"})
+        with opener.open(request, timeout=PATIENCE_S) as response:
+            self.assertRegex(response.read(), rb'"id":1\b')
 
     def test_sigterm_stops_the_gateway_before_the_node(self):
         node, gateway = self.start_and_find_gateway()

@@ -107,6 +107,14 @@ class ChartTest(unittest.TestCase):
         self.assertIn("the cluster is set up", logs)
         self.assertNotRegex(logs, "flk_|PRIVATE KEY|LS0tLS1CRUdJTi|Bearer")
 
+    def test_an_application_registers_a_schema_for_its_topic(self):
+        url = f"https://flotilla-gateway.{self.release.domain}:9653/subjects/{TOPIC}-value/versions"
+        headers = {"Content-Type": "application/json", "Authorization": f"Bearer {self.load.settings['sasl.password']}"}
+        request = urllib.request.Request(url, json.dumps({"schema": '"long"'}).encode(), headers)
+        trust = ssl.create_default_context(cadata=self.load.settings["ssl.ca.pem"])
+        with urllib.request.urlopen(request, context=trust, timeout=20) as response:
+            self.assertIn("long", self.release.flotilla("schema", "get", "--id", str(json.load(response)["id"])))
+
     def upgrade_providers(self, *arguments, **providers):
         self.release.upgrade(f"--set-json={json.dumps({'identityProviders': providers})}", *arguments)
 
@@ -367,6 +375,9 @@ class ComposeTest(unittest.TestCase):
         request = urllib.request.Request(f"http://{gateway}:9653/", headers={"Host": "localhost:9653"})
         with urllib.request.urlopen(request, timeout=20) as page:
             self.assertIn("<title>Flotilla", page.read().decode())
+        request = urllib.request.Request(f"http://{gateway}:9653/subjects", headers={"Host": "gateway:9653"})
+        with urllib.request.urlopen(request, timeout=20) as subjects:
+            self.assertEqual(json.load(subjects), [])
 
 
 def main():

@@ -87,6 +87,12 @@ class TemplatesTest(unittest.TestCase):
         self.assertNotIn("subPath", mount)
         self.assertIn("s3", [one.get("secret", {}).get("secretName") for one in pod["volumes"]])
 
+    def test_the_gateways_serve_the_schema_registry_under_the_names_of_their_service(self):
+        files = render()["ConfigMap", "flotilla"]["data"]
+        self.assertIn("acl grant gateway create,read,write topic:_schemas\n", files["init.sh"])
+        self.assertEqual(yaml.safe_load(files["gateway.yaml"])["http"]["hosts"],
+                         [f"flotilla-gateway{domain}" for domain in ("", ".default", ".default.svc", ".default.svc.cluster.local")])
+
     def test_no_probe_kills_a_node_that_starts_slowly(self):
         (node,) = render()["StatefulSet", "flotilla"]["spec"]["template"]["spec"]["containers"]
         self.assertEqual([key for key in node if key.endswith("Probe")], ["readinessProbe"])

@@ -156,6 +156,7 @@ retry create_user gateway
 retry flotilla acl grant gateway impersonate 'user:*'
 retry flotilla acl grant gateway describe 'topic:*'
 retry flotilla acl grant gateway read,write 'path:/flotilla.gateways/*'
+retry flotilla acl grant gateway create,read,write topic:_schemas
 retry flotilla auth enable
 retry apply_providers
 retry publish_ca
