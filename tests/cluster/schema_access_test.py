@@ -9,6 +9,7 @@ from http_api_test import HTTP, port_of
 from nodes import PATIENCE_S
 from scene import main
 from schema_scene import ORDER, ORDER_FIELDS, ORDER_WITH_NOTE, RegistryCalls, avro, avro_order, framed, json_lines
+from secured import run_cli, said
 
 DENIED = 40301
 
@@ -20,12 +21,20 @@ def bearer(user):
 class SchemaAccessTest(RegistryCalls, SecuredGatewayScene):
     GATEWAY_SETTINGS = HTTP
 
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+
+        def as_root(command):
+            return said(run_cli("-b", cls.cluster.addresses(), *command.split(), environment=cls.secured.by_certificate("root")))
+
+        as_root("acl grant gateway create,read,write topic:_schemas")
+        cls.admin_user = bearer(cls.secured.by_key(as_root("user create operator --admin --key")))
+
     def setUp(self):
         super().setUp()
         self.topic = self.id().rpartition(".test_")[2]
         self.subject = f"{self.topic}-value"
-        self.do("acl grant gateway create,read,write topic:_schemas")
-        self.admin_user = bearer(self.user("admin", "admin cluster"))
 
     def new_connection(self, port):
         tls = ssl.create_default_context(cafile=self.secured.settings["ca"])
@@ -40,11 +49,11 @@ class SchemaAccessTest(RegistryCalls, SecuredGatewayScene):
         return schema_id
 
     def test_subjects_follow_the_grants_on_their_topic_or_path(self):
-        for kind, subject, resource in (("v", self.subject, f"topic:{self.topic}"), ("k", "keyed-key", "topic:keyed"),
-                                        ("p", "com.example.Order", "path:/schemas/com.example.*")):
+        resources = f"topic:{self.topic} path:/schemas/com.example.*"
+        users = {action: bearer(self.user(action, f"{action} {resources}")) for action in ("read", "write", "alter")}
+        users["other"] = bearer(self.user("other", "read,write,alter topic:com.example.Order path:/schemas/" + self.subject))
+        for subject in (self.subject, f"{self.topic}-key", "com.example.Order"):
             self.register(subject, ORDER, who=self.admin_user)
-            users = {action: bearer(self.user(kind + action, f"{action} {resource}")) for action in ("read", "write", "alter")}
-            users["nobody"] = bearer(self.user(kind + "nobody", "read,write,alter topic:other"))
             for allowed, *request in (
                 (["read", "write"], "GET", f"/subjects/{subject}/versions/1"),
                 (["read", "write"], "POST", f"/subjects/{subject}", ORDER),

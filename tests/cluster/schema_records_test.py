@@ -9,11 +9,12 @@ from http_records_test import LINES
 from kafka_records import raw_produce, record_batch, varint
 from kafka_wire import Api, array, byte_string, int16, int32, string
 from nodes import wait_until
+from ports import free_ports
 from scene import long_scene, main
 from schema_scene import JSON_ORDER, ORDER, ORDER_FIELDS, ORDER_WITH_NOTE, PROTOBUF_ORDER, SchemaScene
 from schema_scene import avro, avro_order, framed, json_lines, protobuf_field
 
-INVALID_RECORD = 87
+NOT_LEADER_OR_FOLLOWER, INVALID_RECORD = 6, 87
 ADA = {"id": 1, "name": "Ada"}
 
 
@@ -173,6 +174,30 @@ class ValidationTest(SchemaScene):
                     self.assertEqual(caught.exception.args[0].code(), INVALID_RECORD)
                     produce(producer, self.topic, good)
         self.assertEqual(self.client.values(self.topic), [good] * 2 * len(configs))
+
+    def test_an_idempotent_producer_keeps_the_order_of_batches_in_flight_behind_a_refusal(self):
+        schema_id = self.create_validated_topic("payload")
+        values = [framed(schema_id, avro_order(number, "Ada")) if number % 7 else b"invalid" for number in range(12)]
+        producer = self.producer({"log_level": 0, "enable.idempotence": True, "batch.num.messages": 1})
+        with self.assertRaises(KafkaException):
+            produce(producer, self.topic, *values)
+        self.assertEqual(self.client.values(self.topic), [value for value in values if value != b"invalid"])
+
+    def test_a_batch_with_too_many_schema_ids_is_refused(self):
+        self.create_validated_topic("id")
+        batch = record_batch(*(framed(schema_id, b"") for schema_id in range(1000, 3000)))
+        self.assertEqual(raw_produce(self.raw_connection(), self.topic, batch).error, INVALID_RECORD)
+
+    def test_while_the_registry_is_down_only_cached_schemas_pass_and_others_may_be_retried(self):
+        cached = framed(self.create_validated_topic("payload"), avro_order(1, "Ada"))
+        uncached = framed(self.register(self.subject, ORDER_WITH_NOTE), avro_order(1, "Ada") + b"\0")
+        address = f"127.0.0.1:{free_ports(1)[0]}"
+        registry = self.extra_gateway({"http": {"listen": address}})
+        connection = self.raw_connection(self.extra_gateway({"schemas": {"registry_url": f"http://{address}"}}))
+        self.assertEqual(raw_produce(connection, self.topic, record_batch(cached)).error, 0)
+        registry.stop()
+        errors = [raw_produce(connection, self.topic, record_batch(value)).error for value in (cached, uncached)]
+        self.assertEqual(errors, [0, NOT_LEADER_OR_FOLLOWER])
 
     def test_a_schema_from_another_gateway_is_accepted_at_once(self):
         self.create_validated_topic("payload")
