@@ -164,6 +164,7 @@ int Consume(Session& session, const ConsumeOptions& options) {
   if (names_places && !options.partitions.empty()) return session.FailUsage("name the partitions in --from or with -p, not in both");
   const auto format = RecordFormat::Parse(options.format);
   if (!format.ok()) return session.Fail(format.error());
+  if (!options.decoding.decode && format->shows_subject()) return session.FailUsage("%S in --format needs --decode");
   if (options.count == 0U) return kExitOk;
   const auto opened = ReportingDecoder::Open(session, options.topic, options.decoding);
   if (!opened.ok()) return session.Fail(opened.error());

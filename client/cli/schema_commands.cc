@@ -68,7 +68,7 @@ struct SchemaCommand {
   }
 
   client::Error Get() const {
-    if (arguments.subject.empty() != arguments.id.has_value()) return schemas::kBadRequest("name a subject, or give --id");
+    if (arguments.subject.empty() != arguments.id.has_value()) return schemas::kBadRequest("name a subject or give --id, but not both");
     const auto path = arguments.id ? std::vector<std::string>{"schemas", "ids", std::to_string(*arguments.id)}
                                    : std::vector<std::string>{"subjects", arguments.subject, "versions", version()};
     FLOTILLA_ASSIGN_OR_RETURN_ERROR(const Json found,
@@ -93,10 +93,14 @@ struct SchemaCommand {
       const std::string subject = text.substr(equals + 1, number ? colon - equals - 1 : std::string::npos);
       source.references.push_back({.name = text.substr(0, equals), .subject = subject, .version = number.value_or(-1)});
     }
-    return schemas::JsonText(schemas::SourceToJson(source));
+    Json body = schemas::SourceToJson(source);
+    body["schemaType"] = schemas::FormatName(source.format);
+    return schemas::JsonText(body);
   }
 
   client::Error Register() const {
+    if (TrimSpace(arguments.subject) != arguments.subject)
+      return schemas::kInvalidSubject("the subject " + schemas::Quoted(arguments.subject) + " begins or ends with a space");
     FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::string body, SchemaBody());
     FLOTILLA_ASSIGN_OR_RETURN_ERROR(Json reply,
                                     Call({.method = "POST", .path = {"subjects", arguments.subject, "versions"}, .body = body}));
@@ -173,9 +177,10 @@ struct SchemaCommand {
 using SchemaVerb = client::Error (SchemaCommand::*)() const;
 
 int RunSchemaVerb(Session& session, const SchemaArguments& arguments, SchemaVerb verb) {
-  const client::Result<schemas::Endpoint> registry = OpenRegistry(session, arguments.registry);
+  const client::Result<schemas::Endpoint> registry =
+      OpenRegistry(session, arguments.registry, /*may_create=*/verb == &SchemaCommand::Register || !arguments.compatibility.empty());
   if (!registry.ok()) return session.Fail(registry.error());
-  if (arguments.permanent && !session.Confirm("Records with these schemas can never be decoded again.", arguments.subject))
+  if (arguments.permanent && !session.Confirm("This removes the schemas, so their records can never be decoded again.", arguments.subject))
     return kExitUsage;
   const client::Error error = (SchemaCommand{.session = session, .arguments = arguments, .registry = *registry}.*verb)();
   return error.ok() ? kExitOk : session.Fail(error);

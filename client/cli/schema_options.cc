@@ -1,5 +1,9 @@
 #include "client/cli/schema_options.h"
 
+#include <glog/logging.h>
+
+#include <algorithm>
+#include <array>
 #include <cerrno>
 #include <cstring>
 #include <filesystem>
@@ -82,6 +86,7 @@ client::Result<schemas::RemoteRegistry> RemoteRegistryOf(Session& session, const
   schemas::RemoteRegistry remote{.url = options.url, .timeout = session.timeout()};
   if (options.url.empty() && !options.login && options.ca_file.empty()) return remote;
   if (options.url.empty()) return schemas::kBadRequest("--registry-login and --registry-ca need --registry");
+  if (options.topic != RegistryOptions().topic) return schemas::kBadRequest("give --registry or --schemas-topic, not both");
   if (client::Error error = remote.Check(); !error.ok()) return error;
   const std::string& ca_file = options.ca_file.empty() && options.login ? session.options.tls.ca_file : options.ca_file;
   if (!ca_file.empty()) {
@@ -93,12 +98,17 @@ client::Result<schemas::RemoteRegistry> RemoteRegistryOf(Session& session, const
   return remote;
 }
 
-client::Result<schemas::Endpoint> OpenRegistry(Session& session, const RegistryOptions& options) {
+client::Result<schemas::Endpoint> OpenRegistry(Session& session, const RegistryOptions& options, bool may_create) {
   FLOTILLA_ASSIGN_OR_RETURN_ERROR(schemas::RemoteRegistry remote, RemoteRegistryOf(session, options));
   if (!remote.url.empty()) return schemas::EndpointOf(std::move(remote), [&session] { return session.interrupted(); });
-  // This call fails at once for a wrong address or password.
+  FLAGS_minloglevel = google::GLOG_ERROR;  // the log is for gateways
+                                           // This call fails at once for a wrong address or password.
   v1::GetServerInfoResponse info;
   if (client::Error error = session.Call(v1::GetServerInfoRequest(), &info); !error.ok()) return error;
+  if (!may_create && options.topic != RegistryOptions().topic) {
+    if (const client::Result<int32_t> found = session.client().PartitionCount(options.topic); !found.ok())
+      return found.error().Prefixed("--schemas-topic");
+  }
   return schemas::Endpoint(std::bind_front(CallOwnRegistry, gateway::LocalRegistry(session.client(), options.topic, session.timeout())));
 }
 
@@ -119,6 +129,12 @@ client::Result<schemas::Source> ReadSchemaFile(Session& session, const std::stri
   // Avro schemas are often saved as .json too. No JSON Schema has this type.
   const client::Result<schemas::Json> json = type.empty() && ending == ".json" ? schemas::ParseJson(text) : schemas::kNullJson;
   const bool is_avro = json.ok() && schemas::TextOf(*json, "type") == "record";
+  constexpr std::array kKeywords = {"$schema", "$ref", "type", "properties", "items", "enum", "const", "allOf", "anyOf", "oneOf"};
+  if (json.ok() && json->is_object() && !json->empty() &&
+      std::ranges::none_of(kKeywords, [&json](const char* one) { return json->contains(one); })) {
+    return schemas::kInvalidSchema(schemas::Quoted(path) +
+                                   " looks like data: it has no \"type\" or \"$schema\"; --type json takes it anyway");
+  }
   return schemas::Source{.format = is_avro ? schemas::Format::kAvro : *format, .text = std::move(text)};
 }
 

@@ -22,8 +22,8 @@ struct RegistryOptions {
 void AddRegistryOptions(Command command, RegistryOptions& options);
 // Makes no call. The URL is empty without --registry.
 client::Result<schemas::RemoteRegistry> RemoteRegistryOf(Session& session, const RegistryOptions& options);
-// `session` outlives the endpoint.
-client::Result<schemas::Endpoint> OpenRegistry(Session& session, const RegistryOptions& options);
+// `session` outlives the endpoint. Without `may_create`, a topic other than the default must exist.
+client::Result<schemas::Endpoint> OpenRegistry(Session& session, const RegistryOptions& options, bool may_create = false);
 
 // Without references. "-" is the standard input. `type` may be empty if the file's name tells it.
 client::Result<schemas::Source> ReadSchemaFile(Session& session, const std::string& path, const std::string& type);

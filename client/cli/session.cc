@@ -35,7 +35,8 @@ std::string WithoutJwts(std::string text) {
 int ExitCodeOf(const client::Error& error) {
   using client::ErrorCode;
   if (error.ok()) return kExitOk;
-  if (error.reason() == client::reasons::kUnreachable || error.reason() == client::reasons::kConnectionLost) {
+  if (error.reason() == client::reasons::kUnreachable || error.reason() == client::reasons::kConnectionLost ||
+      error.reason() == "REGISTRY_UNREACHABLE") {
     return kExitCannotConnect;
   }
   if (error.reason() == client::reasons::kNotInitialized) return kExitPrecondition;
@@ -56,6 +57,8 @@ std::string HintFor(const client::Error& error) {
   const std::string_view reason = error.reason();
   const bool about_tls = error.message().find("certificate") != std::string_view::npos;
   if (reason == client::reasons::kUnreachable && about_tls) return "flotilla cert inspect FILE shows what a certificate is for";
+  if (reason == "REGISTRY_UNREACHABLE") return about_tls ? "name its CA with --registry-ca, or use --registry-login" : "check --registry";
+  if (reason == "UNAUTHENTICATED" && error.message().ends_with("the request has no credentials")) return "add --registry-login";
   // A mirror's clusters do not come from -b.
   if (reason == client::reasons::kUnreachable && error.message().starts_with("source: "))
     return "check --from; Kafka needs kafka://HOST:PORT";

@@ -115,6 +115,7 @@ int DeleteTopic(Session& session, const TopicDeleteOptions& options) {
   if (!purges && (options.dry_run || !session.options.yes)) {
     for (const std::string& sentence : PreviewLostJobs(session, {{.topic = name}})) session.Say(sentence);
   }
+  if (name == "_schemas") session.Prompt("warning: _schemas is the schema registry; records with a schema id cannot be decoded without it");
   if (!options.dry_run && !session.Confirm(consequence + NamesakesText(*target), name)) return kExitUsage;
   if (const client::Error error = purges ? CheckStillDeleted(session, topic) : client::Error(); !error.ok()) return session.Fail(error);
 

@@ -90,9 +90,14 @@ client::Error EncodePart(const FoundSchema& found, const MessageIndexes& message
     AppendZigzag(is_first ? 0 : std::ssize(message), bytes);
     for (const int32_t index : is_first ? MessageIndexes() : message) AppendZigzag(index, bytes);
   }
-  client::Error error = found.schema->Encode(*part, message, bytes);
+  if (const client::Error error = found.schema->Encode(*part, message, bytes); !error.ok()) {
+    const bool is_json = !cli::FindJsonError(*part);
+    const bool is_open = part->starts_with('{') || part->starts_with('[');
+    const std::string advice = is_json ? "" : is_open ? "; a line has one whole record, as jq -c writes it" : "; a string needs quotes";
+    return kInvalidRecord(std::string(error.message()) + advice);
+  }
   part = std::move(bytes);
-  return error;
+  return {};
 }
 
 }  // namespace
@@ -125,14 +130,17 @@ void RecordDecoder::DecodePart(const client::RecordCursor& record, bool is_key, 
     const FoundSchema& found = find_(envelope->name);
     const client::Result<Payload> payload = found.error.ok() ? PayloadOf(*envelope, *found.schema) : found.error;
     const client::Error error = payload.ok() ? DecodePayload(*found.schema, *payload, part) : payload.error();
-    if (error.ok()) return Describe(found, is_key, part);
+    if (error.ok()) return Describe(found, payload->message, is_key, part);
     part.error = (found.error.ok() ? error.Prefixed("schema " + std::to_string(found.id)) : error).message();
-  } else if (options_.uses_registry && !IsPlainText(*bytes)) {
+    if (is_key && bytes->size() == 8) part.error += "; if keys are integers, use --integer-key or integer_key=true";
+  } else if (options_.uses_registry && !IsPlainText(*bytes) && !(is_key && cli::IntegerOfBytes(*bytes))) {
     part.error = kNoSchemaId;
   }
   const BareSchema& bare = is_key ? options_.key : options_.value;
   if (bare.schema == nullptr) return;
   part.error = DecodePayload(*bare.schema, {.bytes = *bytes, .message = bare.message}, part).message();
+  if (!part.error.empty() && !options_.uses_registry && OpenEnvelope(record, is_key))
+    part.error += "; it may have a schema id, which needs --decode";
   if (part.error.empty()) part.schema.append(R"("type":")").append(FormatName(bare.schema->description().format)).append(1, '"');
 }
 
@@ -145,9 +153,11 @@ client::Error RecordDecoder::DecodePayload(const Schema& schema, const Payload& 
 }
 
 // A schema may be in many subjects. The topic's own says the most.
-void RecordDecoder::Describe(const FoundSchema& found, bool is_key, cli::DecodedPart& part) const {
+void RecordDecoder::Describe(const FoundSchema& found, const MessageIndexes& message, bool is_key, cli::DecodedPart& part) const {
   part.schema.append(R"("id":)").append(std::to_string(found.id)).append(R"(,"type":")");
   part.schema.append(FormatName(found.schema->description().format)).append(1, '"');
+  if (message.size() > 1 || (!message.empty() && message.front() != 0))
+    cli::AppendJsonString(found.schema->RecordName(message), part.schema.append(R"(,"message":)"));
   if (found.all_versions.empty()) return;
   const std::string own = SubjectOf(topic_, is_key);
   const SubjectVersion* best = &found.all_versions.front();
@@ -199,7 +209,11 @@ client::Error RecordEncoder::Encode(cli::OwnedRecord& record) const {
     const FoundPointer& found = is_key ? key_ : value_;
     if (found == nullptr) continue;
     std::erase_if(record.headers, [is_key](const auto& header) { return header.first == HeaderNameOf(is_key); });
-    const client::Error error = is_key ? EncodePart(*found, {}, record.key) : EncodePart(*found, message_, record.value);
+    const bool names_message = message_.empty() && found->schema->description().format == Format::kProtobuf;
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const MessageIndexes message, is_key          ? MessageIndexes()
+                                                                  : names_message ? found->schema->FindMessage(record.value_message)
+                                                                                  : message_);
+    const client::Error error = EncodePart(*found, message, is_key ? record.key : record.value);
     if (!error.ok()) return error.Prefixed(is_key ? "the key does not fit its schema" : "the value does not fit its schema");
   }
   return {};

@@ -47,7 +47,7 @@ class RecordDecoder {
  private:
   void DecodePart(const client::RecordCursor& record, bool is_key, cli::DecodedPart& part);
   client::Error DecodePayload(const Schema& schema, const Payload& payload, cli::DecodedPart& part);
-  void Describe(const FoundSchema& found, bool is_key, cli::DecodedPart& part) const;
+  void Describe(const FoundSchema& found, const MessageIndexes& message, bool is_key, cli::DecodedPart& part) const;
 
   const std::string topic_;
   const DecodeOptions options_;

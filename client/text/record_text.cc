@@ -38,6 +38,7 @@ struct RecordJsonWriter {
     json.append(",\"").append(name).append("\":");
     if (decoded.json.empty() || is_cut) Bytes(is_cut ? decoded.json : bytes);
     else json += decoded.json;
+    has_integers = has_integers || (!decoded.json.empty() && decoded.schema.empty());
     if (!decoded.schema.empty()) {
       json.append(",\"").append(name).append("_schema\":{").append(decoded.schema).append(is_cut ? R"(,"truncated":true})" : "}");
     }
@@ -52,7 +53,9 @@ struct RecordJsonWriter {
       json += json.back() == '[' ? R"({"key":)" : R"(,{"key":)";
       Text(header.key);
       json += R"(,"value":)";
-      if (const std::optional<int64_t> number = IntegerOfHeader(header, decoded)) json += std::to_string(*number);
+      const std::optional<int64_t> number = IntegerOfHeader(header, decoded);
+      has_integers = has_integers || number;
+      if (number) json += std::to_string(*number);
       else Bytes(header.value_is_null ? std::nullopt : std::optional(header.value));
       json += '}';
     }
@@ -62,6 +65,7 @@ struct RecordJsonWriter {
   size_t truncate_bytes = SIZE_MAX;
   std::string json = {};
   bool truncated = false;
+  bool has_integers = false;
 };
 
 // --- Parsing. These functions take valid JSON.
@@ -117,6 +121,21 @@ client::Error TakeHeaders(std::string_view json, OwnedRecord* record) {
   for (JsonItems items(json); const auto item = items.Next();) {
     client::Error error = is_object ? TakeHeader(*item, items.Next().value_or(""), record) : TakeHeaderObject(*item, record);
     if (!error.ok()) return error;
+  }
+  return {};
+}
+
+// key_schema, value_schema, key_error or value_error. Decoded JSON must be encoded again, and raw bytes must not.
+client::Error TakeDecodingNote(const std::string& name, std::string_view json, JsonParts to_encode, OwnedRecord* record,
+                               JsonParts* decoded) {
+  const bool of_key = name.starts_with("key");
+  const bool encodes = of_key ? to_encode.key : to_encode.value;
+  if (name.ends_with("_error")) return encodes ? Invalid("it has " + name + ", so it is not decoded JSON") : client::Error();
+  if (!encodes) return Invalid("it has " + name + ", so it was decoded; name a " + (of_key ? "key subject" : "subject") + " to encode it");
+  (of_key ? decoded->key : decoded->value) = true;
+  for (JsonItems fields(json.front() == '{' && !of_key ? json : "{}"); const auto member = fields.Next();) {
+    const std::string_view field = fields.Next().value_or("");
+    if (member == "\"message\"" && field.starts_with('"')) record->value_message = DecodeJsonString(field);
   }
   return {};
 }
@@ -183,6 +202,8 @@ client::Result<RecordFormat> RecordFormat::Parse(std::string_view text) {
   return format;
 }
 
+bool RecordFormat::shows_subject() const { return std::ranges::count(pieces_, 'S', &Piece::verb) > 0; }
+
 void RecordFormat::Print(std::ostream& out, std::string_view topic, int32_t partition, const client::RecordCursor& record,
                          const DecodedRecord& decoded) const {
   for (const Piece& piece : pieces_) {
@@ -223,6 +244,7 @@ std::string RecordJson(std::string_view topic, int32_t partition, const client::
     json += R"(,"headers":)";
     writer.Headers(record, decoded);
   }
+  if (writer.has_integers) json += R"(,"integers":true)";
   if (writer.truncated) json.append(R"(,"truncated":true,"value_size":)").append(std::to_string(record.value().value_or("").size()));
   json += '}';
   return EscapeLineSeparators(std::move(json));
@@ -237,6 +259,7 @@ std::string HeadersJson(const client::RecordCursor& record) {
 client::Result<OwnedRecord> ParseRecordJson(std::string_view line, JsonParts to_encode) {
   if (client::Error error = CheckJsonObject(line); !error.ok()) return error;
   OwnedRecord record;
+  JsonParts decoded;
   bool has_offset = false;
   for (JsonItems items(line); const auto quoted_name = items.Next();) {
     const std::string name = DecodeJsonString(*quoted_name);
@@ -246,11 +269,8 @@ client::Result<OwnedRecord> ParseRecordJson(std::string_view line, JsonParts to_
       auto bytes = stays_json ? std::optional(std::string(field)) : BytesFrom(field);
       if (!bytes.ok()) return bytes.error();
       (name == "key" ? record.key : record.value) = *std::move(bytes);
-    } else if (name == "key_schema" || name == "value_schema") {
-      if (!(name == "key_schema" ? to_encode.key : to_encode.value))
-        return Invalid("it has " + name + ", so it was decoded; name a subject to encode it");
-    } else if (name == "key_error" || name == "value_error") {
-      if (name == "key_error" ? to_encode.key : to_encode.value) return Invalid("it has " + name + ", so it is not decoded JSON");
+    } else if (name == "key_schema" || name == "value_schema" || name == "key_error" || name == "value_error") {
+      if (client::Error error = TakeDecodingNote(name, field, to_encode, &record, &decoded); !error.ok()) return error;
     } else if (name == "headers") {
       record.headers.clear();
       if (client::Error error = TakeHeaders(field, &record); !error.ok()) return error;
@@ -263,12 +283,17 @@ client::Result<OwnedRecord> ParseRecordJson(std::string_view line, JsonParts to_
       }
       if (is_time) record.timestamp_ms = *number;
       else record.partition = static_cast<int32_t>(*number);
+    } else if (name == "integers") {
+      return Invalid("its key or headers are shown as integers, which loses their size; consume it without that option");
     } else if (name == "offset") {
       has_offset = true;
     } else if (name != "topic") {
       return Invalid("unknown field '" + Excerpt(name) + "'; there are key, value, headers, timestamp_ms and partition");
     }
   }
+  // An encoded null is no tombstone.
+  if (decoded.key && !record.key) record.key = "null";
+  if (decoded.value && !record.value) record.value = "null";
   // A line with an offset is the copy of a stored record, whose timestamp may be anything.
   if (const int64_t timestamp = record.timestamp_ms.value_or(0); !has_offset && LooksLikeSeconds(timestamp)) {
     return Invalid("timestamp_ms " + WrongTime(std::to_string(timestamp)));

@@ -46,6 +46,7 @@ class RecordFormat {
   static client::Result<RecordFormat> Parse(std::string_view format);
   void Print(std::ostream& out, std::string_view topic, int32_t partition, const client::RecordCursor& record,
              const DecodedRecord& decoded = {}) const;
+  bool shows_subject() const;
 
  private:
   struct Piece {
@@ -69,13 +70,15 @@ struct OwnedRecord {
   std::vector<std::pair<std::string, std::optional<std::string>>> headers;  // no value: null
   std::optional<int64_t> timestamp_ms;
   std::optional<int32_t> partition;
+  // Of a value that is to be encoded: the Protobuf message that it was decoded from. Empty: the first.
+  std::string value_message;
 };
 struct JsonParts {
   bool key = false;
   bool value = false;
 };
 // An object as RecordJson makes it; topic and offset are ignored, a value that is neither a string nor {"base64": ..} is stored
-// as its text stands there, digit for digit. So is any part in `to_encode`, unless it is null. INVALID_ARGUMENT.
+// as its text stands there, digit for digit. So is any part in `to_encode`, unless it is null and has no schema. INVALID_ARGUMENT.
 client::Result<OwnedRecord> ParseRecordJson(std::string_view line, JsonParts to_encode = {});
 
 }  // namespace flotilla::cli

@@ -7,6 +7,7 @@ import threading
 from gateway_scene import produce
 from http_api_test import port_of
 from kafka_wire import int16, int64
+from ports import free_ports
 from scene import main
 from schema_scene import INCOMPATIBLE_ORDER, JSON_ORDER, ORDER, ORDER_WITH_NOTE, PROTOBUF_ORDER, SchemaScene
 from schema_scene import avro, avro_order, framed, json_lines, protobuf, protobuf_field
@@ -200,6 +201,37 @@ class SchemaCommandsTest(SchemaScene):
         self.assertEqual([{name: record[name] for name in records[0]} for record in json_lines(decoded)], records)
         self.run_flotilla("produce", f"{self.topic}.copy", *by_subjects, typed=decoded)
         self.assertEqual(self.client.read(f"{self.topic}.copy"), self.client.read(self.topic))
+
+    def test_a_pipe_keeps_the_message_and_an_encoded_null_and_refuses_integers(self):
+        self.create_topic()
+        messages, nullable = self.register(self.topic, PROTOBUF_ORDER), self.register(self.subject, {"schema": '["null", "string"]'})
+        values = [framed(messages, b"\2\2" + protobuf_field(1, b"late")), framed(nullable, b"\0")]
+        self.write(*values)
+        for line, subject in zip(self.consume("--decode", "--json"), (self.topic, self.subject)):
+            self.run_flotilla("produce", self.topic, "--jsonl", "--subject", subject, typed=json.dumps(line))
+        self.assertEqual([record.value for _, record in self.client.read(self.topic)[0]], values * 2)
+        produce(self.producer(), self.topic, b"a", key=int64(7))
+        self.assertNotIn("key_error", self.consume("--decode", "--json")[-1])
+        shown = json.dumps(self.consume("--integer-key", "--json")[-1])
+        self.assertIn("integers", self.run_flotilla("produce", self.topic, "--jsonl", typed=shown, code=2).stderr)
+
+    def test_check_does_not_pass_with_a_wrong_topic_or_url(self):
+        check = ("schema", "check", self.subject, self.write_file("a.avsc", ORDER["schema"]))
+        self.run_flotilla(*check, "--schemas-topic", self.topic, code=4)
+        self.run_flotilla(*check, "--schemas-topic", self.create_topic(), code=5)
+        self.run_flotilla(*check, "--registry", f"http://127.0.0.1:{free_ports(1)[0]}", code=3)
+        self.assertNotIn("cret", self.run_flotilla(*check, "--registry", "http://u:se@127.0.0.1#cret@127.0.0.1", code=2).stderr)
+        self.run_flotilla("schema", "register", self.subject, self.write_file("data.json", json.dumps(ADA)), code=2)
+
+    def test_a_deleted_registry_gives_out_no_id_again(self):
+        gateway = self.empty_registry()
+        first = self.register("a", ORDER, at=gateway)
+        self.assertIn("flotilla-user=", self.flotilla("consume", self.topic, "--until-end", "-f", "%h"))
+        self.flotilla("topic", "delete", self.topic, "--yes")
+        self.assert_fails(42205, "POST", "/subjects/b/versions", PROTOBUF_ORDER, "topic undelete", at=gateway)
+        self.flotilla("topic", "undelete", self.topic)
+        self.assert_fails(400, "DELETE", "/subjects/a?version=1", at=gateway)
+        self.assertEqual(self.register("b", PROTOBUF_ORDER, at=gateway), first + 1)
 
 
 if __name__ == "__main__":

@@ -50,7 +50,8 @@ class HttpDecodingTest(SchemaScene):
         self.write_orders(*"abcdefghijk")
         self.write(b'{"id": 12, "items": [{"sku": "x"}, {"sku": "y=z"}]}', b"plain text")
         for where, ids in {"name=b": [2], "id>=10": [10, 11, 12], "id<2": [1], "id=3.0": [3], "name>j": [11], "id<=2": [1, 2],
-                           "name!=a": list(range(2, 12)), "items.sku=y=z": [12], "absent!=1": []}.items():
+                           "name!=a": list(range(2, 12)), "items.sku=y=z": [12], "absent!=1": [],
+                           "id>1&where=id<4": [2, 3], "id>1+AND+id<4": []}.items():
             with self.subTest(where):
                 values = self.values(f"limit=4&where={where.replace('<', '%3C').replace('>', '%3E')}")
                 self.assertEqual([(json.loads(value) if isinstance(value, str) else value)["id"] for value in values], ids)
@@ -89,7 +90,8 @@ class HttpDecodingTest(SchemaScene):
     def test_json_is_encoded_by_a_subject(self):
         key_id = self.register(f"{self.topic}-key", {"schema": '"long"'})
         messages = self.register(self.topic, PROTOBUF_ORDER)
-        self.ok(self.post(json.dumps(ADA), f"subject={self.subject}&schema_version=1&key_subject={self.topic}-key&key=5"))
+        self.ok(self.post(b"\xef\xbb\xbf" + json.dumps(ADA).encode(),
+                          f"subject={self.subject}&schema_version=1&key_subject={self.topic}-key&key=5"))
         self.ok(self.post('{"value": {"cause": "late"}}\n{"value": null}', f"subject={self.topic}&message=Refund", LINES))
         misfit = json.dumps({"value": ADA}) + '\n{"value": {"id": 1, "name": 2}}'
         response = self.post(misfit, f"subject={self.subject}", LINES)
@@ -207,6 +209,13 @@ class ValidationTest(SchemaScene):
             self.assertFalse(self.accepts(value))  # the refusal must not be cached
             self.register(self.subject, schema, at=self.gateways[1])
             self.assertTrue(self.accepts(value))
+
+    def test_the_grpc_methods_over_http_do_not_bypass_validation(self):
+        self.create_validated_topic("id")
+        write = {"topic": {"name": self.topic}, "items": [{"batch": {"records": {"records": [{"value": "anVuaw=="}]}}}]}
+        for method, call in (("ProduceService/Produce", write), ("TransactionService/Commit", {"writes": [write]})):
+            response = self.request("POST", f"/flotilla.v1.{method}", json.dumps(call), {"Content-Type": "application/json"})
+            self.assert_refused(response, 400, "INVALID_RECORD", "schema_validation")
 
     def test_native_producers_bypass_validation(self):
         self.create_validated_topic("payload")

@@ -19,6 +19,10 @@ class Backend {
   virtual Task<client::Result<Bytes>> CallRaw(Caller& caller, const RawRequest& request, const CallOptions& options) = 0;
   // As MetadataCache::Describe, for one topic. Always asks the cluster.
   virtual Task<client::Result<TopicPointer>> Describe(Caller& caller, std::string topic) = 0;
+  // As MetadataCache::FindSettings. A backend without a cache describes the topic.
+  virtual Task<client::Result<TopicPointer>> FindSettings(Caller& caller, const v1::TopicRef& topic) {
+    return Describe(caller, topic.name());
+  }
   // Reads committed records: PartitionReader::ReadAvailable if `poll.wait` is zero, else PartitionReader::Poll.
   virtual Task<void> Read(Caller& caller, std::span<PartitionRead> reads, LongPoll poll) = 0;
   // For CallOptions::address, as NodePool::LeaderOf.
@@ -36,6 +40,9 @@ class ClusterBackend final : public Backend {
 
   Task<client::Result<Bytes>> CallRaw(Caller& caller, const RawRequest& request, const CallOptions& options) override;
   Task<client::Result<TopicPointer>> Describe(Caller& caller, std::string topic) override;
+  Task<client::Result<TopicPointer>> FindSettings(Caller& caller, const v1::TopicRef& topic) override {
+    return metadata_.FindSettings(caller, topic);
+  }
   Task<void> Read(Caller& caller, std::span<PartitionRead> reads, LongPoll poll) override;
   std::string LeaderOf(std::string_view topic, int32_t partition) const override;
 

@@ -73,6 +73,16 @@ Task<client::Result<TopicPointer>> MetadataCache::Find(v1::TopicRef topic, std::
   co_return client::Error(client::ErrorCode::kNotFound, client::reasons::kTopicNotFound, client::Retry::kNever, "the topic does not exist");
 }
 
+Task<client::Result<TopicPointer>> MetadataCache::FindSettings(Caller& caller, v1::TopicRef topic) {
+  const std::stop_token stop = caller.stop;
+  client::Result<TopicPointer> cached = co_await Find(topic, stop);
+  if (cached.error().code() != client::ErrorCode::kPermissionDenied) co_return std::move(cached);
+  const std::vector<v1::TopicRef> topics(1, topic);
+  const client::Result<std::vector<TopicPointer>> described = co_await Describe(caller, topics);
+  if (described.ok() && !described->empty()) co_return described->front();
+  co_return described.ok() ? cached.error() : described.error();
+}
+
 Task<void> MetadataCache::LearnLeaders(const std::vector<v1::LeaderHint>& hints, std::stop_token stop) {
   const auto is_unknown = [this](const v1::LeaderHint& hint) { return !names_.contains(hint.topic().topic_id()); };
   const auto unknown = std::find_if(hints.begin(), hints.end(), is_unknown);

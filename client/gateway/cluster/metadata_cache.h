@@ -36,6 +36,9 @@ class MetadataCache {
   // A topic by name or by id, up to five seconds old. No grants of a client are checked, so do not show the result to one.
   Task<client::Result<TopicPointer>> Find(v1::TopicRef topic, std::stop_token stop);
 
+  // Find, for enforcing a topic's settings. If the gateway's user may not describe the topic, it asks as `caller`, who outlives the task.
+  Task<client::Result<TopicPointer>> FindSettings(Caller& caller, v1::TopicRef topic);
+
   // Passes the hints on to the NodePool. That ignores the hints of a topic that it does not know, so one such topic is described first.
   // `hints` outlives the task.
   Task<void> LearnLeaders(const std::vector<v1::LeaderHint>& hints, std::stop_token stop);

@@ -59,7 +59,7 @@ bool FieldFilter::Compare(std::string_view json) const {
   const std::optional<long double> number = NumberIn(text);
   const std::optional<long double> other = NumberIn(operand_);
   const bool orders = operator_.front() == '<' || operator_.front() == '>';
-  if (orders && (json == "null" || json.front() == '{' || (other && !number))) return false;
+  if (orders && (json == "null" || json.front() == '{' || (other && !number) || (!other && json.front() != '"'))) return false;
   const std::partial_ordering order = number && other ? *number <=> *other : text <=> operand_;
   if (std::is_eq(order)) return operator_ != "!=" && operator_.ends_with('=');
   return operator_ == "!=" || operator_.front() == (std::is_lt(order) ? '<' : '>');

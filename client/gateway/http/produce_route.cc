@@ -32,7 +32,7 @@ struct ProduceQuery {
   enum class Body : uint8_t { kOneValue, kRecordLines, kValueLines };
 
   Body body = Body::kOneValue;
-  // Of lines. One value is stored byte for byte.
+  // Of lines, and of JSON to encode. Another value is stored byte for byte.
   Charset charset = Charset::kUtf8;
   bool tombstone = false;
   // The record without its value, or the defaults of each line.
@@ -82,14 +82,16 @@ client::Result<ProduceQuery> ParseProduceQuery(const Context& context, int64_t n
     query.body = values ? ProduceQuery::Body::kValueLines : ProduceQuery::Body::kRecordLines;
     const std::string problem = cli::CompressionProblem(context.request.body.view());
     if (!problem.empty()) return BadRequest("the body is " + problem);
-    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const Charset charset, CharsetOf(context.request));
-    query.charset = charset;
+
   } else if (parameters.Text("format")) {
     return BadRequest("format applies to JSON lines; add the header Content-Type: application/x-ndjson");
   } else {
     ParseOneRecordParameters(parameters, context, now_ms, query);
   }
   if (!parameters.error().ok()) return parameters.error();
+  if (has_lines || !query.value_schema.subject.empty()) {
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(query.charset, CharsetOf(context.request));
+  }
   return query;
 }
 
@@ -236,7 +238,10 @@ class ProduceHandler {
 
   Task<client::Error> PlanOneRecord() {
     cli::OwnedRecord record = query_.fields;
-    if (!query_.tombstone) record.value = context_.request.body.view();
+    const client::Result<Bytes> body = ConvertToUtf8(context_.request.body, query_.charset, services_.settings.body_bytes_max);
+    if (!body.ok()) co_return body.error();
+    const bool has_mark = !query_.value_schema.subject.empty() && body->view().starts_with("\xEF\xBB\xBF");
+    if (!query_.tombstone) record.value = body->view().substr(has_mark ? 3 : 0);
     const Task<client::Error> add = RunStep([&] { return Add(std::move(record), 1); });
     co_return co_await add;
   }

@@ -9,14 +9,16 @@
 namespace flotilla::gateway::web {
 namespace {
 
-RecordFilter ParseRecordFilter(Parameters& parameters) {
+RecordFilter ParseRecordFilter(const Target& target, Parameters& parameters) {
   RecordFilter filter;
   filter.search = TextSearch(parameters.Text("search").value_or(""));
   if (const auto key = parameters.Text("key")) filter.key = std::string(*key);
-  if (const auto where = parameters.Text("where")) {
-    filter.where = FieldFilter::Parse(*where);
-    if (!filter.where) parameters.Fail("where is '" + cli::Excerpt(*where) + "'; write a field, one of = != < <= > >=, and a value");
+  for (const Field& field : target.parameters) {
+    if (field.name != "where") continue;
+    if (const std::optional<FieldFilter> parsed = FieldFilter::Parse(field.value)) filter.where.push_back(*parsed);
+    else parameters.Fail("where is '" + cli::Excerpt(field.value) + "'; write a field, one of = != < <= > >=, and a value");
   }
+  if (filter.where.size() > kFieldFiltersMax) parameters.Fail("where is given more than " + std::to_string(kFieldFiltersMax) + " times");
   const std::optional<std::string_view> parts = parameters.Text("in");
   if (!parts) return filter;
   filter.in_key = filter.in_value = filter.in_headers = false;
@@ -69,8 +71,9 @@ void ParseStartPosition(Parameters& parameters, std::string_view last_event_id, 
 bool RecordFilter::Matches(const client::RecordCursor& record, const cli::DecodedRecord& decoded) const {
   const std::string_view shown_key = decoded.key.json.empty() ? record.key().value_or("") : decoded.key.json;
   const std::string_view shown_value = decoded.value.json.empty() ? record.value().value_or("") : decoded.value.json;
-  if (key && record.key() != std::string_view(*key) && (decoded.key.json.empty() || shown_key != *key)) return false;
-  if (where && !where->Matches(shown_value)) return false;
+  if (key && record.key() != std::string_view(*key) && (decoded.key.json.empty() || (shown_key != *key && shown_key != JsonString(*key))))
+    return false;
+  if (!std::ranges::all_of(where, [shown_value](const FieldFilter& one) { return one.Matches(shown_value); })) return false;
   if (search.empty()) return true;
   if (in_key && search.Matches(shown_key)) return true;
   if (in_value && search.Matches(shown_value)) return true;
@@ -107,7 +110,7 @@ client::Result<ReadQuery> ParseReadQuery(const std::string& topic, const Request
   query.end_time_ms = parameters.Time("until", now_ms);
   if (query.is_stream && query.end_time_ms) parameters.Fail("an event stream has no end; leave out until");
   query.format = ParseRecordFormat(parameters);
-  query.filter = ParseRecordFilter(parameters);
+  query.filter = ParseRecordFilter(target, parameters);
   if (!parameters.error().ok()) return parameters.error();
   return query;
 }

@@ -17,7 +17,7 @@
 namespace flotilla::gateway::web {
 
 struct RecordFilter {
-  bool matches_all() const { return search.empty() && !key && !where; }
+  bool matches_all() const { return search.empty() && !key && where.empty(); }
   bool Matches(const client::RecordCursor& record, const cli::DecodedRecord& decoded) const;
 
   // Empty: no search.
@@ -26,7 +26,7 @@ struct RecordFilter {
   bool in_value = true;
   bool in_headers = true;
   std::optional<std::string> key;
-  std::optional<FieldFilter> where;
+  std::vector<FieldFilter> where;
 };
 
 struct RecordFormat {

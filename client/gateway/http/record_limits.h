@@ -31,6 +31,7 @@ inline constexpr size_t kPageBytesMax = size_t{4} << 20;
 inline constexpr size_t kPageFetchedBytesMax = size_t{64} << 20;
 inline constexpr Duration kPageDuration = std::chrono::seconds(1);
 inline constexpr int64_t kTruncateBytesMin = 16;
+inline constexpr size_t kFieldFiltersMax = 8;
 inline constexpr size_t kIntegerHeadersMax = 32;
 // Proxies limit the size of response headers, and Link repeats the cursor.
 inline constexpr size_t kLinkHeaderBytesMax = 1024;

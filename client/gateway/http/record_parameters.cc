@@ -31,7 +31,7 @@ Parameters::Parameters(const Target& target, std::initializer_list<std::string_v
     if (std::find(known.begin(), known.end(), field.name) == known.end()) {
       Fail("unknown parameter '" + cli::Excerpt(field.name) + "'; this request takes " +
            (std::empty(known) ? "none" : cli::JoinText(known, ", ")));
-    } else if (!seen.insert(field.name).second && field.name != "header") {
+    } else if (!seen.insert(field.name).second && field.name != "header" && field.name != "where") {
       Fail("the parameter " + field.name + " is given twice");
     }
     if (!error_.ok()) return;

@@ -23,7 +23,7 @@ std::vector<std::string_view> SplitAtCommas(std::string_view text);
 
 class Parameters {
  public:
-  // A parameter that is not `known` is a mistake, and so is a repeated one, except "header". `target` outlives the object.
+  // A parameter that is not `known` is a mistake, and so is a repeated one, except "header" and "where". `target` outlives the object.
   Parameters(const Target& target, std::initializer_list<std::string_view> known);
 
   // Each returns nothing, or the default, if the parameter is absent or invalid.

@@ -14,6 +14,7 @@
 #include "client/cpp/wire_walk.h"
 #include "client/gateway/http/charset.h"
 #include "client/gateway/http/errors.h"
+#include "client/gateway/schemas/validation.h"
 #include "client/text/text.h"
 #include "storage/base/text.h"
 
@@ -193,12 +194,15 @@ Task<client::Error> HandleUnaryCall(const Services& services, Context& context, 
   if (services.settings.read_only && !read_only) co_return ReadOnly(method.name());
   const client::Result<CallOptions> parsed_options = CallOptionsOf(request, services.settings, method, *call);
   if (!parsed_options.ok()) co_return parsed_options.error();
+  Caller& caller = context.caller;
+  const ProtoMessage& parsed = *call;
+  const client::Error refusal = co_await RefuseUnvalidatedWrites(services.backend, caller, parsed);
+  if (!refusal.ok()) co_return refusal;
   RawRequest raw;
   raw.method = PathOf(method);
   raw.pieces.push_back(json ? Bytes(call->SerializeAsString()) : request.body);
   call.reset();
 
-  Caller& caller = context.caller;
   if (MayHaveLargeResponse(method)) {
     const client::Error full = co_await AwaitResponseMemory(services, caller.stop);
     if (!full.ok()) co_return full;

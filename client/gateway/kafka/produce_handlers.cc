@@ -203,7 +203,9 @@ class ProduceOperation {
     const std::string* looked_up = nullptr;
     for (Batch& batch : batches_) {
       if (std::exchange(looked_up, batch.topic) != batch.topic) {
-        client::Result<TopicPointer> found = co_await FindTopic(*batch.topic);
+        v1::TopicRef reference;
+        reference.set_name(*batch.topic);
+        client::Result<TopicPointer> found = co_await context_.metadata().FindSettings(context_.caller(), reference);
         topic = std::move(found);
       }
       // The nodes have a better message for a topic that is missing or denied.
@@ -222,18 +224,6 @@ class ProduceOperation {
       TrackResult(*batch.topic, IdOfBatch(batch.item), *batch.result);
     }
     std::erase_if(batches_, [](const Batch& batch) { return batch.result->error_code != wire::ErrorCode::kNone; });
-  }
-
-  // Validation must not depend on the gateway's own grants.
-  Task<client::Result<TopicPointer>> FindTopic(const std::string& name) {
-    std::vector<v1::TopicRef> topics(1);
-    topics.front().set_name(name);
-    const Task<client::Result<TopicPointer>> lookup = context_.metadata().Find(topics.front(), context_.caller().stop);
-    client::Result<TopicPointer> cached = co_await lookup;
-    if (cached.error().code() != client::ErrorCode::kPermissionDenied) co_return std::move(cached);
-    const client::Result<std::vector<TopicPointer>> described = co_await context_.metadata().Describe(context_.caller(), topics);
-    if (described.ok() && !described->empty()) co_return described->front();
-    co_return described.ok() ? cached.error() : described.error();
   }
 
   // Sets `transaction_id_`, or fails all batches. A fingerprint ignores the records, because KafkaJS gives a retry new timestamps.

@@ -2,6 +2,7 @@
 
 #include <glog/logging.h>
 
+#include <algorithm>
 #include <utility>
 
 #include "client/cpp/client.h"
@@ -34,7 +35,7 @@ client::Error ApplyRecords(client::FetchedMessage& message, schemas::Registry& r
 }
 
 v1::ProduceRequest ConditionalAppend(const RegistrySnapshot& basis, const std::vector<schemas::RegistryRecord>& records,
-                                     const v1::InitProducerResponse& producer) {
+                                     const std::string& author, const v1::InitProducerResponse& producer) {
   v1::ProduceRequest request;
   request.mutable_topic()->set_topic_id(IdOfTopic(*basis.topic));
   v1::ProduceItem& item = *request.add_items();
@@ -45,6 +46,11 @@ v1::ProduceRequest ConditionalAppend(const RegistrySnapshot& basis, const std::v
   for (const schemas::RegistryRecord& one : records) {
     v1::Record& record = *item.mutable_batch()->mutable_records()->add_records();
     record.set_key(one.key);
+    if (!author.empty()) {
+      v1::Header& header = *record.add_headers();
+      header.set_key("flotilla-user");
+      header.set_value(author);
+    }
     if (one.value) record.set_value(*one.value);
   }
   return request;
@@ -127,24 +133,21 @@ Task<client::Error> RegistryLog::ReadOnce(Caller& caller) {
 
 // Each append has a producer id of its own. The partition recognizes a retry before it checks the condition, so the outcome is definite.
 Task<client::Result<bool>> RegistryLog::Append(const RegistrySnapshot& basis, const std::vector<schemas::RegistryRecord>& records,
-                                               std::stop_token stop, MonotonicTime deadline) {
+                                               std::string author, std::stop_token stop, MonotonicTime deadline) {
   Caller caller = Caller::Gateway(stop);
   if (basis.topic == nullptr) {
     const client::Error error = co_await Create(caller, deadline);
     if (error.ok() || error.reason() == "TOPIC_EXISTS") co_return false;
     co_return Explained(error);
   }
-  if (!HasSetting(*basis.topic, "cleanup", "compact")) {
-    co_return Explained(
-        schemas::kNotPermitted("retention would delete schemas; run: flotilla topic alter " + name_ + " --set cleanup=compact"));
-  }
+  if (const client::Error error = CheckSettings(basis); !error.ok()) co_return error;
   v1::InitProducerRequest init;
   init.mutable_topic()->set_name(name_);
   v1::InitProducerResponse producer;
   CallOptions options = OptionsUntil(deadline);
   client::Error error = co_await backend_.Call(caller, init, producer, options);
   if (!error.ok()) co_return Explained(error);
-  const v1::ProduceRequest request = ConditionalAppend(basis, records, producer);
+  const v1::ProduceRequest request = ConditionalAppend(basis, records, author, producer);
   while (true) {
     v1::ProduceResponse response;
     options = OptionsUntil(deadline);
@@ -158,14 +161,29 @@ Task<client::Result<bool>> RegistryLog::Append(const RegistrySnapshot& basis, co
   }
 }
 
+client::Error RegistryLog::CheckSettings(const RegistrySnapshot& snapshot) const {
+  if (snapshot.topic == nullptr || HasSetting(*snapshot.topic, "cleanup", "compact")) return {};
+  return Explained(schemas::kNotPermitted("retention would delete schemas; run: flotilla topic alter " + name_ + " --set cleanup=compact"));
+}
+
 Task<client::Error> RegistryLog::Create(Caller& caller, MonotonicTime deadline) {
+  const CallOptions options = OptionsUntil(deadline);
+  v1::ListTopicsRequest list;
+  list.set_name_prefix(name_);
+  list.set_deleted(true);
+  v1::ListTopicsResponse deleted;
+  const client::Error error = co_await backend_.Call(caller, list, deleted, options);
+  if (!error.ok()) co_return error;
+  if (std::ranges::any_of(deleted.topics(), [this](const v1::Topic& topic) { return topic.topic().name() == name_; })) {
+    co_return schemas::kNotPermitted(
+        "it was deleted, and a new one would give the same ids to other schemas; run: flotilla topic undelete " + name_);
+  }
   v1::CreateTopicRequest request;
   request.mutable_topic()->set_name(name_);
   request.set_partition_count(1);
   (*request.mutable_config())["cleanup"] = "compact";
   (*request.mutable_config())["record_bytes_max"] = std::to_string(kRegistryRecordBytesMax);
   v1::CreateTopicResponse response;
-  const CallOptions options = OptionsUntil(deadline);
   co_return co_await backend_.Call(caller, request, response, options);
 }
 

@@ -30,9 +30,12 @@ class RegistryLog {
   // The state with every change that was acknowledged before the call. Concurrent callers share a read.
   Task<client::Result<RegistrySnapshot>> Sync(std::stop_token stop, MonotonicTime deadline);
   // Appends all records or none, if the topic still ends where `basis` does. False: it does not, and nothing was appended.
-  // The references outlive the task.
-  Task<client::Result<bool>> Append(const RegistrySnapshot& basis, const std::vector<schemas::RegistryRecord>& records,
+  // The records name `author` in a header. The references outlive the task.
+  Task<client::Result<bool>> Append(const RegistrySnapshot& basis, const std::vector<schemas::RegistryRecord>& records, std::string author,
                                     std::stop_token stop, MonotonicTime deadline);
+
+  // Why the topic takes no changes.
+  client::Error CheckSettings(const RegistrySnapshot& snapshot) const;
 
  private:
   Task<client::Error> ReadToEnd(Caller& caller, MonotonicTime deadline);

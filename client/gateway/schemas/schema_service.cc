@@ -57,6 +57,16 @@ void AddChecks(const schemas::Access::Question& question, v1::CheckAccessRequest
   *request.add_batch() = wanted;
 }
 
+// The CLI calls as the user of its connection, whose name only the nodes know. Empty: it has none.
+Task<std::string> NameOfUser(Backend& backend, Caller& caller) {
+  if (!caller.user.empty()) co_return caller.user;
+  const v1::GetIdentityRequest request;
+  v1::GetIdentityResponse identity;
+  const CallOptions options;
+  const client::Error error = co_await backend.Call(caller, request, identity, options);
+  co_return error.ok() ? identity.user() : "";
+}
+
 // The schema with only the topic's own subjects, or else with those that the user may see. An error if there are none.
 schemas::FoundPointer Restricted(const schemas::FoundPointer& found, const std::string& topic, schemas::Access& access) {
   const auto is_hidden = [&](const schemas::SubjectVersion& one) {
@@ -70,7 +80,8 @@ schemas::FoundPointer Restricted(const schemas::FoundPointer& found, const std::
     else std::erase_if(*versions, is_hidden);
   }
   if (!found->error.ok() || !seen.all_versions.empty()) return std::make_shared<const schemas::FoundSchema>(std::move(seen));
-  return FailedLookup(schemas::kPermissionDenied("the user may not see any subject of the schema"));
+  return FailedLookup(schemas::kPermissionDenied(
+      "the user may not see any subject of the schema; that needs read on path:/schemas/SUBJECT, or on its topic"));
 }
 
 }  // namespace
@@ -106,6 +117,8 @@ Task<client::Result<std::string>> SchemaService::Call(Caller& caller, const sche
     if (!snapshot.ok()) co_return snapshot.error();
     client::Result<schemas::ApiReply> reply = co_await Decide(caller, request, *snapshot->registry, access);
     if (!reply.ok()) co_return reply.error();
+    // A schema is not called compatible while it cannot be registered.
+    if (const client::Error error = log_.CheckSettings(*snapshot); !error.ok() && request.path.front() == "compatibility") co_return error;
     if (reply->records.empty()) co_return std::move(reply->body);
     if (read_only) co_return schemas::kPermissionDenied("this would change the registry, and this server is read-only (--read-only)");
     snapshot->registry.reset();  // or the next change would copy it
@@ -114,7 +127,8 @@ Task<client::Result<std::string>> SchemaService::Call(Caller& caller, const sche
       turn = std::move(acquired);
       if (turn == nullptr) break;
     }
-    const client::Result<bool> appended = co_await log_.Append(*snapshot, reply->records, stop, deadline);
+    const std::string author = co_await NameOfUser(backend_, caller);
+    const client::Result<bool> appended = co_await log_.Append(*snapshot, reply->records, author, stop, deadline);
     if (!appended.ok()) co_return appended.error();
     if (*appended) {
       ClearCache();

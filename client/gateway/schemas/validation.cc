@@ -2,6 +2,10 @@
 
 #include <utility>
 
+#include "client/gateway/cluster/limits.h"
+#include "flotilla/v1/produce.pb.h"
+#include "flotilla/v1/transaction.pb.h"
+
 namespace flotilla::gateway {
 namespace {
 
@@ -43,6 +47,27 @@ struct BatchCheck {
 schemas::Validation ValidationOf(const v1::TopicMetadata& topic) {
   if (HasSetting(topic, "schema_validation", "id")) return schemas::Validation::kId;
   return HasSetting(topic, "schema_validation", "payload") ? schemas::Validation::kPayload : schemas::Validation::kOff;
+}
+
+Task<client::Error> RefuseUnvalidatedWrites(Backend& backend, Caller& caller, const google::protobuf::Message& call) {
+  std::vector<const v1::TopicRef*> topics;
+  if (const auto* produce = dynamic_cast<const v1::ProduceRequest*>(&call)) topics.push_back(&produce->topic());
+  if (const auto* commit = dynamic_cast<const v1::CommitRequest*>(&call)) {
+    for (const v1::ProduceRequest& write : commit->writes()) topics.push_back(&write.topic());
+  }
+  std::set<std::string> seen;
+  for (const v1::TopicRef* reference : topics) {
+    if (!seen.insert(reference->SerializeAsString()).second) continue;
+    if (seen.size() > kCallItemsMax)
+      co_return schemas::kBadRequest("a request writes to at most " + std::to_string(kCallItemsMax) + " topics");
+    const client::Result<TopicPointer> topic = co_await backend.FindSettings(caller, *reference);
+    // The nodes have a better message for a topic that is missing or denied.
+    if (!topic.ok() && topic.error().retry() != client::Retry::kNever) co_return topic.error();
+    if (topic.ok() && ValidationOf(**topic) != schemas::Validation::kOff) {
+      co_return schemas::kInvalidRecord("the topic has schema_validation, which this method cannot check; POST to /topics/TOPIC/records");
+    }
+  }
+  co_return client::Error();
 }
 
 Task<ValidationResult> ValidateBatch(SchemaService& service, Caller& caller, const v1::TopicMetadata& topic,

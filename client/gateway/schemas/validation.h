@@ -13,6 +13,9 @@ struct ValidationResult {
   int32_t record_index = 0;  // of INVALID_RECORD
 };
 
+// For the gRPC methods over HTTP, whose records are not validated: refuses a Produce or a Commit to a topic that validates.
+Task<client::Error> RefuseUnvalidatedWrites(Backend& backend, Caller& caller, const google::protobuf::Message& call);
+
 // The batch may be compressed.
 Task<ValidationResult> ValidateBatch(SchemaService& service, Caller& caller, const v1::TopicMetadata& topic,
                                      const client::BatchView& batch);

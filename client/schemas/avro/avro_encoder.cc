@@ -97,7 +97,10 @@ class AvroEncoder {
       }
       case AvroKind::kFloat: return Real<float>(in);
       case AvroKind::kDouble: return Real<double>(in);
-      case AvroKind::kString: AppendSized(in.text()); return in.is_string();
+      case AvroKind::kString:
+        AppendSized(in.text());
+        return in.is_string() &&
+               (type.logical == AvroLogical::kNone || in.form == AvroJson::kDefault || BytesOf(type, in).value_or("").size() == 16);
       case AvroKind::kBytes:
       case AvroKind::kFixed: {
         const std::optional<std::string> bytes = BytesOf(type, in);
@@ -138,6 +141,7 @@ class AvroEncoder {
       const std::string name = cli::DecodeJsonString(*quoted);
       const std::string_view value = items.Next().value_or("");
       const auto found = type.indexes.find(name);
+      if (found != type.indexes.end() && !values[found->second].empty()) return problem.Set("it is given twice") || problem.In(name);
       if (found != type.indexes.end()) values[found->second] = value;
       else if (in.form == AvroJson::kDecoded) return problem.Set(Quoted(type.name) + " has no such field") || problem.In(name);
     }

@@ -27,6 +27,7 @@ constexpr LogicalRow kLogicalRows[] = {
     {"decimal", AvroKind::kBytes, AvroLogical::kDecimal},
     {"decimal", AvroKind::kFixed, AvroLogical::kDecimal},
     {"uuid", AvroKind::kFixed, AvroLogical::kUuid},
+    {"uuid", AvroKind::kString, AvroLogical::kUuid},
     {"date", AvroKind::kInt, AvroLogical::kDate},
     {"time-millis", AvroKind::kInt, AvroLogical::kTime, 3},
     {"time-micros", AvroKind::kLong, AvroLogical::kTime, 6},
@@ -42,7 +43,8 @@ constexpr LogicalRow kLogicalRows[] = {
 void SetLogicalType(const Json& json, AvroType& type) {
   const auto matches = [&](const LogicalRow& row) { return row.kind == type.kind && row.name == TextOf(json, "logicalType"); };
   const LogicalRow* const row = std::ranges::find_if(kLogicalRows, matches);
-  if (row == std::end(kLogicalRows) || (row->logical == AvroLogical::kUuid && type.fixed_bytes != 16)) return;
+  if (row == std::end(kLogicalRows) || (row->logical == AvroLogical::kUuid && type.kind == AvroKind::kFixed && type.fixed_bytes != 16))
+    return;
   type.scale = row->scale;
   if (row->logical == AvroLogical::kDecimal) {
     const int64_t precision = IntegerOf(json, "precision").value_or(0);

@@ -161,7 +161,9 @@ class FilePool {
     if (pool_.FindFileByName(name) != nullptr) return {};
     if (const std::optional<std::string> text = FindCommonFile(name)) return Add(name, *text, false).error();
     const pb::FileDescriptor* const known = FindWellKnownFile(name);
-    if (known == nullptr) return kInvalidSchema("the import " + Quoted(name) + " has no reference; register that file first");
+    if (known == nullptr)
+      return kInvalidSchema("the import " + Quoted(name) +
+                            " has no reference of that name; register the file, and add a reference from that name to its subject");
     pb::FileDescriptorProto file;
     known->CopyTo(&file);
     return Build(file).error();
@@ -230,7 +232,8 @@ class ProtobufSchema final : public Schema {
     const std::unique_ptr<pb::util::TypeResolver> types(pb::util::NewTypeResolverForDescriptorPool(kTypeUrlPrefix, &files_.pool()));
     std::string bytes;
     const auto status = pb::util::JsonToBinaryString(types.get(), std::string(kTypeUrlPrefix) + "/" + type->full_name(), compact, &bytes);
-    if (!status.ok()) return kInvalidRecord(cli::Excerpt(std::string(status.message()), kLibraryMessageBytesMax));
+    if (!status.ok())
+      return kInvalidRecord("message " + type->full_name() + ": " + cli::Excerpt(std::string(status.message()), kLibraryMessageBytesMax));
     out += bytes;
     Budget budget = Budget::ForRecords(bytes.size());
     return Validate({.bytes = bytes, .message = message}, budget);

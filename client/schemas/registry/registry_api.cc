@@ -121,7 +121,9 @@ ApiResult GetSchema(const ApiCall& call) {
     if (part == "versions") page.Offer({{"subject", name.subject}, {"version", name.version}});
     if (part == "subjects" && subjects.insert(name.subject).second) page.Offer(name.subject);
   }
-  if (!is_visible) return kPermissionDenied("the user may not see any subject of the schema " + Quoted(call.number));
+  if (!is_visible)
+    return kPermissionDenied("the user may not see any subject of the schema " + Quoted(call.number) +
+                             "; that needs read on path:/schemas/SUBJECT, or on its topic");
   if (part == "ids") page.Offer({{"context", "."}, {"id", found->first}});
   if (!part.empty() && part != "schema") return page.Finish();
   const Json json = call.SchemaJson(*found->second.schema);
@@ -178,6 +180,19 @@ bool MatchPath(std::string_view pattern, ApiCall& call) {
     if (segment.empty() || (expected == "S" && call.subject.empty())) return false;
   }
   return pattern.empty();
+}
+
+// Newer clients send parameters that we do not know, and reads ignore them. A deletion that did so could delete more than was meant.
+client::Error CheckParameters(const ApiRequest& request) {
+  for (const auto& [name, value] : request.parameters) {
+    const bool is_flag = IsAmong(name, "deleted|deletedOnly|latestOnly|permanent|force|verbose|defaultToGlobal");
+    if (is_flag && !IsAmong(cli::LowerCase(value), "true|false")) return kBadRequest(name + " is " + Quoted(value) + "; use true or false");
+    if (IsAmong(name, "offset|limit") && !ParseNumber<int64_t>(value))
+      return kBadRequest(name + " is " + Quoted(value) + "; use a whole number");
+    if (request.method == "DELETE" && !IsAmong(name, "permanent|recursive"))
+      return kBadRequest("a deletion does not take the parameter " + Quoted(name));
+  }
+  return {};
 }
 
 client::Error CheckSubjectName(const std::string& subject) {
@@ -306,6 +321,7 @@ client::Result<ApiReply> Answer(const Registry& registry, const ApiRequest& requ
     has_path = true;
     if (!IsAmong(request.method, route.methods)) continue;
     client::Error error = CheckSubjectName(call.subject);
+    if (error.ok()) error = CheckParameters(request);
     if (error.ok() && !call.subject.empty()) error = call.Need(route.right, call.subject);
     return error.ok() ? route.handler(call) : error;
   }

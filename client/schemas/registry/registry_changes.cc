@@ -38,7 +38,10 @@ client::Result<Candidate> ParseCandidate(const ApiCall& call, bool with_deleted)
     FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto found, find(reference));
     return found.version->schema->source;
   };
-  FLOTILLA_ASSIGN_OR_RETURN_ERROR(candidate.schema, ParseSchema(candidate.source, fetch));
+  const client::Result<SchemaPointer> schema = ParseSchema(candidate.source, fetch);
+  if (!schema.ok())
+    return candidate.body.contains("schemaType") ? schema.error() : schema.error().Prefixed("as Avro, the default schemaType");
+  candidate.schema = *schema;
   candidate.source.text = candidate.schema->description().text;
   candidate.digest = DigestOf(*candidate.schema, candidate.source.references);
   return candidate;
@@ -153,8 +156,9 @@ ApiResult PutSetting(const ApiCall& call, Setting setting) {
   const auto lower = [](std::string_view text) { return cli::LowerCase(std::string(text)); };
   const auto choice = std::ranges::find(choices, lower(TextOf(body, member)), lower);
   if (choice == choices.end()) {
-    return (setting == Setting::kLevel ? kInvalidLevel : kInvalidMode)(
-        "\"" + std::string(member) + "\" is " + Quoted(TextOf(body, member)) + "; use one of " + cli::JoinText(choices, ", "));
+    return (setting == Setting::kLevel ? kInvalidLevel : kInvalidMode)("\"" + std::string(member) + "\" is " +
+                                                                       (body.contains(member) ? Quoted(TextOf(body, member)) : "missing") +
+                                                                       "; use one of " + cli::JoinText(choices, ", "));
   }
   if (client::Error error = *choice == "IMPORT" ? CheckImportMode(call) : client::Error(); !error.ok()) return error;
   return ApiReply{JsonText({{member, *choice}}), {call.registry.SettingRecord(setting, call.subject, std::string(*choice))}};

@@ -29,8 +29,9 @@ client::Result<std::string> CallRemote(const RemoteRegistry& registry, const oid
                                               .response_bytes_max = 2 * kResponseBytesMax,
                                               .timeout = registry.timeout});
   if (!response.ok()) {
-    return kRegistryUnavailable("cannot reach the registry " + Quoted(WithoutUser(registry.url)) + ": " +
-                                std::string(response.status().message()));
+    return client::Error(
+        client::ErrorCode::kUnavailable, "REGISTRY_UNREACHABLE", client::Retry::kIfIdempotent,
+        "cannot reach the registry " + Quoted(WithoutUser(registry.url)) + ": " + std::string(response.status().message()));
   }
   if (response->status / 100 != 2) return FromHttpError({.status = response->status, .body = response->body});
   return std::move(response->body);
@@ -74,6 +75,10 @@ client::Error FetchInto(const Endpoint& endpoint, const SchemaName& name, FoundS
 
 client::Error RemoteRegistry::Check() const {
   const std::string shown = WithoutUser(url);
+  // libcurl would take a part of the password for the host.
+  if (shown != url && url.find_first_of("/?#@ ", url.find("://") + 3) != url.rfind('@')) {
+    return kBadRequest("the user or password in the registry's URL has one of / ? # @ or a space; percent-encode it");
+  }
   const bool is_http = url.starts_with("http://") || url.starts_with("https://");
   if (is_http && shown.find_first_of(" ,?#") == std::string::npos && !shown.ends_with("://")) return {};
   return kBadRequest("the registry's URL is " + Quoted(shown) + "; write one URL such as https://registry.example.org:8081");

@@ -14,9 +14,11 @@ namespace {
 class RegistryTest : public ::testing::Test {
  protected:
   // The body, or the error's reason.
-  std::string Call(const std::string& method, const std::vector<std::string>& path, const std::string& body = "", const char* flag = "") {
-    const client::Result<ApiReply> reply =
-        Answer(registry_, {.method = method, .path = path, .parameters = {{flag, "true"}}, .body = body}, access_);
+  std::string Call(const std::string& method, const std::vector<std::string>& path, const std::string& body = "",
+                   const char* flag = nullptr) {
+    ApiRequest request{.method = method, .path = path, .body = body};
+    if (flag != nullptr) request.parameters.emplace(flag, "true");
+    const client::Result<ApiReply> reply = Answer(registry_, request, access_);
     if (!reply.ok()) return std::string(reply.error().reason());
     for (const RegistryRecord& record : reply->records) Append(record);
     return reply->body;
