@@ -1,7 +1,7 @@
 # The web console in headless Chromium, against real nodes. flotilla_cluster_test is defined in tests/cluster.
 if(TARGET flotillad AND TARGET flotilla_cli)
   flotilla_cluster_test(console_tour_test tour_test.py cluster scene)
-  foreach(test records actions queues access proxy failure scale)
+  foreach(test records schemas actions queues access proxy failure scale)
     flotilla_cluster_test(console_${test}_test ${test}_test.py scenes exclusive)
   endforeach()
 endif()

@@ -230,7 +230,9 @@ class ActionsTest(ConsoleScene):
         self.browser.resize(400, 800)
         self.addCleanup(self.browser.resize, 1280, 900)
         tabs = [f"topics/{self.topic}?tab={tab}" for tab in ("records", "partitions", "groups", "settings")]
-        for route in ["", "topics", *tabs, "groups", f"groups/{self.topic}", "transactions", "locks", "keys", "users", "audit"]:
+        self.ok(self.request("POST", f"/subjects/{self.topic}/versions", '{"schema": "\\"int\\""}', {"Content-Type": "application/json"}))
+        items = [f"groups/{self.topic}", f"schemas/{self.topic}"]
+        for route in ["", "topics", *tabs, "groups", "schemas", *items, "transactions", "locks", "keys", "users", "audit"]:
             with self.subTest(route):
                 browser = self.open(route)
                 wait_until("the page is loaded", lambda: browser.run(IS_LOADED))

@@ -73,7 +73,7 @@ class RecordsTest(ConsoleScene):
         record = {"key": binary(b"\xff"), "value": binary(b"\x00\xff\xfeAB"), "headers": [{"key": "h", "value": binary(b"\x80")}]}
         self.create_topic()
         self.produce(record, {"key": "gone", "value": None}, "")
-        browser = self.open_records()
+        browser = self.open_records(raw=1)
         browser.see_column(VALUE, ["empty", "tombstone", "binary 00 ff fe 41 42"])
         browser.click("0")
         browser.see("000000  00 ff fe 41 42")

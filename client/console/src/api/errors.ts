@@ -37,6 +37,19 @@ export function refusedByProxy(): ApiError {
   return new ApiError({ code: "failed_precondition", reason: "PROXY_AUTHENTICATION", message, hint });
 }
 
+const REGISTRY_CODES: Record<number, string> = {
+  401: "unauthenticated",
+  403: "permission_denied",
+  404: "not_found",
+  413: "too_large",
+};
+
+/** The schema registry's errors have Confluent's shape, without a code or a reason. */
+export function registryError(status: number, message: string): ApiError {
+  const code = REGISTRY_CODES[status] ?? (status >= 500 ? "unavailable" : "failed_precondition");
+  return new ApiError({ code, reason: code.toUpperCase(), message });
+}
+
 export function toApiError(thrown: unknown): ApiError {
   if (thrown instanceof ApiError) return thrown;
   const message = thrown instanceof Error ? thrown.message : String(thrown);

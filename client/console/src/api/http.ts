@@ -1,5 +1,5 @@
 // The only module that calls fetch. Paths are relative, so the console works under any path of a proxy.
-import { ApiError, ErrorBody, refusedByProxy, unreachable } from "./errors";
+import { ApiError, ErrorBody, refusedByProxy, registryError, unreachable } from "./errors";
 import { getToken } from "./token";
 
 export interface HttpOptions {
@@ -57,8 +57,9 @@ function asksForBasicAuth({ status, headers }: Response): boolean {
 
 /** A proxy in front of the gateway may answer with a page of its own. */
 async function errorOf(response: Response): Promise<ApiError> {
-  const body = (await response.json().catch(() => null)) as ErrorBody | null;
+  const body = (await response.json().catch(() => null)) as (ErrorBody & { error_code?: number }) | null;
   if (body?.code && body.message) return new ApiError(body);
+  if (body?.error_code && body.message) return registryError(response.status, body.message);
   if (asksForBasicAuth(response)) return refusedByProxy();
   return unreachable(`The server responded with HTTP status ${response.status}.`);
 }

@@ -9,6 +9,8 @@ import { GroupsPage } from "../pages/groups/GroupsPage";
 import { OverviewPage } from "../pages/overview/OverviewPage";
 import { QueuePage } from "../pages/queues/QueuePage";
 import { QueuesPage } from "../pages/queues/QueuesPage";
+import { SchemasPage } from "../pages/schemas/SchemasPage";
+import { SubjectPage } from "../pages/schemas/SubjectPage";
 import { TopicPage } from "../pages/topics/TopicPage";
 import { TopicsPage } from "../pages/topics/TopicsPage";
 import { TransactionsPage } from "../pages/transactions/TransactionsPage";
@@ -33,6 +35,7 @@ export const SECTIONS: Section[] = [
   { path: "topics", label: "Topics", icon: "topics", Page: TopicsPage, ItemPage: TopicPage },
   { path: "groups", label: "Groups", icon: "groups", Page: GroupsPage, ItemPage: GroupPage },
   { path: "queues", label: "Queues", icon: "queues", Page: QueuesPage, ItemPage: QueuePage },
+  { path: "schemas", label: "Schemas", icon: "schemas", Page: SchemasPage, ItemPage: SubjectPage },
   { path: "transactions", label: "Transactions", icon: "transactions", Page: TransactionsPage },
   { path: "locks", label: "Locks", icon: "lock", heading: "Coordination", Page: LocksPage, visible: readsPaths },
   { path: "keys", label: "Keys", icon: "key", Page: KeysPage, visible: readsPaths },

@@ -1,7 +1,7 @@
-import { useMemo, useState } from "react";
+import { ReactNode, useMemo, useState } from "react";
 import { download } from "../lib/browser";
 import { formatBytes } from "../lib/format";
-import { decodeStrings, tryParseDocument } from "../lib/json";
+import { decodeStrings, tryParseDocument, tryParseJson } from "../lib/json";
 import { bytesOf, hexDump, hexOf, looksLikeText, Payload, sourceOf } from "../lib/payload";
 import { truncate } from "../lib/text";
 import { Badge } from "./Badge";
@@ -10,7 +10,7 @@ import { Segmented } from "./Form";
 import { JsonTree } from "./JsonTree";
 import { UserText } from "./UserText";
 
-type View = "JSON" | "Text" | "Hex";
+type View = "Decoded" | "JSON" | "Text" | "Hex";
 
 const BYTES_PER_STEP = 16 * 1024;
 const PREVIEW_CHARACTERS = 256;
@@ -45,15 +45,21 @@ interface PayloadViewProps {
   payload: Payload;
   fileName: string;
   nullText?: string;
+  decoded?: string; // the payload as JSON, if it is encoded
+  children?: ReactNode; // notes above the content
 }
 
-/** A key or value as JSON, text or hex. Copy and download always have all of it. */
-export function PayloadView({ title, payload, fileName, nullText }: PayloadViewProps) {
+/** A key or value as JSON, text or hex. Copy and download always have all of it; a download is never decoded. */
+export function PayloadView({ title, payload, fileName, nullText, decoded, children }: PayloadViewProps) {
   const bytes = useMemo(() => bytesOf(payload), [payload]);
-  const json = useMemo(() => (typeof payload === "string" ? tryParseDocument(payload) : null), [payload]);
+  const json = useMemo(() => {
+    if (decoded !== undefined) return tryParseJson(decoded);
+    return typeof payload === "string" ? tryParseDocument(payload) : null;
+  }, [payload, decoded]);
+  const jsonView = decoded === undefined ? "JSON" : "Decoded";
   const isText = typeof payload === "string";
-  const views: View[] = json ? ["JSON", "Text", "Hex"] : ["Text", "Hex"];
-  const [view, setView] = useState<View>(json ? "JSON" : looksLikeText(payload) ? "Text" : "Hex");
+  const views: View[] = json ? [jsonView, "Text", "Hex"] : ["Text", "Hex"];
+  const [view, setView] = useState<View>(json ? jsonView : looksLikeText(payload) ? "Text" : "Hex");
 
   return (
     <section className="payload" aria-label={title}>
@@ -68,7 +74,11 @@ export function PayloadView({ title, payload, fileName, nullText }: PayloadViewP
               options={views.map((name) => [name, name])}
               onChange={setView}
             />
-            <CopyButton text={sourceOf(payload)} label={`Copy ${title.toLowerCase()}${isText ? "" : " as base64"}`} />
+            {view === "Decoded" ? (
+              <CopyButton text={decoded ?? ""} label={`Copy ${title.toLowerCase()} as JSON`} />
+            ) : (
+              <CopyButton text={sourceOf(payload)} label={`Copy ${title.toLowerCase()}${isText ? "" : " as base64"}`} />
+            )}
             <IconButton
               icon="download"
               label={`Download ${title.toLowerCase()}`}
@@ -77,10 +87,11 @@ export function PayloadView({ title, payload, fileName, nullText }: PayloadViewP
           </>
         )}
       </header>
+      {children}
       <div className="payload-body">
         {bytes.length === 0 && <PayloadPreview payload={payload} nullText={nullText} />}
         {bytes.length > 0 &&
-          (json && view === "JSON" ? (
+          (json && view === jsonView ? (
             <JsonTree json={json} />
           ) : (
             <Bytes bytes={bytes} toHex={view === "Hex" ? hexDump : undefined} />

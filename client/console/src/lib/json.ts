@@ -12,6 +12,7 @@ const DOCUMENT_START = /^\s*(?:\[\s*)*(?:\{\s*)?"|^\s*\[\s*(?:[-\d[{]|true|false
 const STRING_ESCAPE = /\\u[dD][89abAB][\da-fA-F]{2}\\u[dD][c-fC-F][\da-fA-F]{2}|\\u[\da-fA-F]{4}|\\./g;
 const SEPARATORS = /[\s,:]*/y;
 const SCALAR = /[^\s,\]}]+/y;
+const INDENT_DEPTH_MAX = 32; // keeps indented text proportional to its source
 
 /** Throws if the text is not JSON. */
 export function parseJson(text: string): Json {
@@ -19,13 +20,41 @@ export function parseJson(text: string): Json {
   return new Parser(text).value();
 }
 
-/** Null: the text is no JSON object, array or string, or is nested too deeply. */
-export function tryParseDocument(text: string): Json | null {
+/** On one line, unless `indent` is given. Numbers and strings stay as they were written. */
+export function formatJson(json: Json, indent = ""): string {
+  const parts: string[] = [];
+  const lineBreak = (depth: number) => indent && `\n${indent.repeat(Math.min(depth, INDENT_DEPTH_MAX))}`;
+  function append(value: Json, depth: number): void {
+    if ("text" in value) return void parts.push(value.text);
+    parts.push(value.kind === "object" ? "{" : "[");
+    value.members.forEach(({ name, value: member }, index) => {
+      parts.push(index > 0 ? "," : "", lineBreak(depth + 1), name ? `${name}:${indent && " "}` : "");
+      append(member, depth + 1);
+    });
+    parts.push(value.members.length > 0 ? lineBreak(depth) : "", value.kind === "object" ? "}" : "]");
+  }
+  append(json, 0);
+  return parts.join("");
+}
+
+/** An object's members by name. Anything else has none. */
+export function fieldsOf(json?: Json): Map<string, Json> {
+  const members = json?.kind === "object" ? json.members : [];
+  return new Map(members.map(({ name = "", value }) => [JSON.parse(name) as string, value]));
+}
+
+/** Null: the text is no JSON, or is nested too deeply. */
+export function tryParseJson(text: string): Json | null {
   try {
-    return /^\s*[[{"]/.test(text) ? parseJson(text) : null;
+    return parseJson(text);
   } catch {
     return null;
   }
+}
+
+/** Null: the text is no JSON object, array or string, or is nested too deeply. */
+export function tryParseDocument(text: string): Json | null {
+  return /^\s*[[{"]/.test(text) ? tryParseJson(text) : null;
 }
 
 /**

@@ -26,8 +26,14 @@ export function topicHref(topic: string, parameters?: Parameters): string {
   return href(["topics", topic], parameters);
 }
 
-export function recordHref(topic: string, partition: number, offset: string): string {
-  return topicHref(topic, { order: "oldest", partition: String(partition), offset, record: `${partition}:${offset}` });
+export function recordHref(topic: string, partition: number, offset: string, options?: Parameters): string {
+  return topicHref(topic, {
+    ...options,
+    order: "oldest",
+    partition: String(partition),
+    offset,
+    record: `${partition}:${offset}`,
+  });
 }
 
 export function groupHref(group: string): string {
@@ -36,6 +42,10 @@ export function groupHref(group: string): string {
 
 export function queueHref(queue: string): string {
   return href(["queues", queue]);
+}
+
+export function subjectHref(subject: string, version?: number | string): string {
+  return href(["schemas", subject], { version: version?.toString() });
 }
 
 /** The current address with some parameters changed. */

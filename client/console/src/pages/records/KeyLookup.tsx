@@ -2,10 +2,11 @@ import { lookUpKey } from "../../api/records";
 import { Empty, Loaded } from "../../components/States";
 import { useQuery } from "../../hooks/useQuery";
 import { RecordTable } from "./RecordTable";
+import { decodingOf, RecordView } from "./view";
 
 /** A compacted topic has an index of its keys, so no scan is needed. */
-export function KeyLookup({ topic, recordKey }: { topic: string; recordKey: string }) {
-  const lookup = useQuery([topic, recordKey], (signal) => lookUpKey(topic, recordKey, signal));
+export function KeyLookup({ topic, view }: { topic: string; view: RecordView }) {
+  const lookup = useQuery([topic, view], (signal) => lookUpKey(topic, view.search, decodingOf(view), signal));
   return (
     <Loaded query={lookup}>
       {(record) =>

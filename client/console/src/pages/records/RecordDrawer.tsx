@@ -1,4 +1,4 @@
-import { getRecord, TopicRecord } from "../../api/records";
+import { Decoding, getRecord, TopicRecord } from "../../api/records";
 import { isWritable, Topic } from "../../api/topics";
 import { CopyButton } from "../../components/Button";
 import { Command } from "../../components/Command";
@@ -14,6 +14,8 @@ import { flotilla } from "../../lib/command";
 import { formatTime } from "../../lib/format";
 import { Payload, sourceOf } from "../../lib/payload";
 import { recordHref } from "../../lib/route";
+import { DecodingDetails } from "./Decoding";
+import { decodingOf, displayParametersOf, RecordView } from "./view";
 import { WriteRecordDialog } from "./WriteRecordDialog";
 
 const HEADER_COLUMNS: Column<{ key: string; value: Payload; index: number }>[] = [
@@ -26,13 +28,20 @@ const HEADER_COLUMNS: Column<{ key: string; value: Payload; index: number }>[] =
   },
 ];
 
-/** `id` is "PARTITION:OFFSET". */
-export function RecordDrawer({ topic, id, onClose }: { topic: Topic; id: string; onClose: () => void }) {
+interface Props {
+  topic: Topic;
+  id: string; // PARTITION:OFFSET
+  view: RecordView;
+  onClose: () => void;
+}
+
+export function RecordDrawer({ topic, id, view, onClose }: Props) {
   const { name } = topic.topic;
   const [partition = "", offset = ""] = id.split(":");
-  const query = useQuery([name, id], (signal) => getRecord(name, partition, offset, signal));
-  const record = query.data;
-  const link = new URL(recordHref(name, Number(partition), offset), location.href).href;
+  const decoding = decodingOf(view);
+  const query = useQuery([name, id, decoding], (signal) => getRecord(name, partition, offset, decoding, signal));
+  const record = query.data?.stored;
+  const link = new URL(recordHref(name, Number(partition), offset, displayParametersOf(view)), location.href).href;
 
   const actions = (
     <>
@@ -48,14 +57,22 @@ export function RecordDrawer({ topic, id, onClose }: { topic: Topic; id: string;
   return (
     <Dialog title="Record" variant="drawer" actions={actions} onClose={onClose}>
       <div className="dialog-body">
-        <Loaded query={query}>{(data) => <RecordDetails topic={name} record={data} />}</Loaded>
+        <Loaded query={query}>{(data) => <RecordDetails topic={name} view={view} {...data} />}</Loaded>
       </div>
     </Dialog>
   );
 }
 
-function RecordDetails({ topic, record }: { topic: string; record: TopicRecord }) {
-  const { partition, offset, key, value, headers } = record;
+function RecordDetails(props: { topic: string; view: RecordView; stored: TopicRecord; shown: TopicRecord }) {
+  const { topic, view, stored, shown: record } = props;
+  const { partition, offset, key, keyDecoding, value, valueDecoding, headers } = record;
+  const jsonOf = (payload: Payload, { decoded }: Decoding) => (decoded ? sourceOf(payload) : undefined);
+  const integerHeaders = decodingOf(view).integer_headers;
+  const options = [
+    Boolean(keyDecoding.schema ?? valueDecoding.schema) && "--decode",
+    view.integerKey && "--integer-key",
+    integerHeaders ? ["--integer-headers", integerHeaders] : [],
+  ];
   const fileName = `${topic}-${partition}-${offset}`;
   return (
     <>
@@ -67,8 +84,18 @@ function RecordDetails({ topic, record }: { topic: string; record: TopicRecord }
           value={<span title={`${record.timestampMs} ms since the epoch`}>{formatTime(record.timestampMs)}</span>}
         />
       </Stats>
-      <PayloadView title="Key" payload={key} fileName={`${fileName}.key`} />
-      <PayloadView title="Value" payload={value} fileName={`${fileName}.value`} nullText="tombstone" />
+      <PayloadView title="Key" payload={stored.key} decoded={jsonOf(key, keyDecoding)} fileName={`${fileName}.key`}>
+        <DecodingDetails decoding={keyDecoding} />
+      </PayloadView>
+      <PayloadView
+        title="Value"
+        payload={stored.value}
+        decoded={jsonOf(value, valueDecoding)}
+        fileName={`${fileName}.value`}
+        nullText="tombstone"
+      >
+        <DecodingDetails decoding={valueDecoding} />
+      </PayloadView>
       {headers.length > 0 && (
         <section className="payload" aria-label="Headers">
           <header>
@@ -83,7 +110,7 @@ function RecordDetails({ topic, record }: { topic: string; record: TopicRecord }
           </div>
         </section>
       )}
-      <Command text={flotilla("consume", [topic], "-p", partition, "--from", offset, "-n", 1, "--json")} />
+      <Command text={flotilla("consume", [topic], "-p", partition, "--from", offset, "-n", 1, "--json", options)} />
     </>
   );
 }

@@ -11,7 +11,7 @@ import { partitionsOf, withoutUnavailable } from "./partitions";
 import { RecordTable } from "./RecordTable";
 import { Reading, useRecords } from "./useRecords";
 import { Tail, TAIL_RECORDS_MAX, useTail } from "./useTail";
-import { RecordView } from "./view";
+import { isSearch, RecordView } from "./view";
 
 interface Props {
   topic: Topic;
@@ -47,7 +47,7 @@ export function RecordList({ topic, initialView, live, unavailable, onReload }: 
         </Notice>
       )}
       {live && <TailStatus tail={tail} />}
-      {view.search !== "" && !overflowed && (
+      {isSearch(view) && !overflowed && (
         <SearchProgress reading={reading} incomplete={incomplete} onStop={stop} onResume={resume} />
       )}
       {records.length > 0 && <RecordTable records={records} />}
@@ -127,11 +127,11 @@ function NoRecords({ topic, view, incomplete }: { topic: Topic; view: RecordView
   const { name } = topic.topic;
   const writable = useAccess().allows("WRITE", "TOPIC", name) && isWritable(topic);
   if (incomplete) return <Empty icon="search" title="Nothing found in the other partitions" />;
-  if (view.search !== "") return <Empty icon="search" title="No record matches" />;
-  if (view.from || view.offset || view.partition) {
+  if (isSearch(view)) return <Empty icon="search" title="No record matches" />;
+  if (view.from || view.until || view.offset || view.partition) {
     return (
       <Empty icon="topics" title="No records here">
-        <p>Choose another start or partition.</p>
+        <p>Choose another start, end or partition.</p>
       </Empty>
     );
   }

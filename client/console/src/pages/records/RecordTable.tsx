@@ -4,6 +4,7 @@ import { PayloadPreview } from "../../components/PayloadView";
 import { Column, Table } from "../../components/Table";
 import { formatBytes, formatTime } from "../../lib/format";
 import { withParameters } from "../../lib/route";
+import { DecodingBadge } from "./Decoding";
 
 const LARGE_VALUE_BYTES = 10 * 1024;
 
@@ -14,14 +15,21 @@ const COLUMNS: Column<TopicRecord>[] = [
   { title: "Timestamp", cell: (record) => <span className="muted">{formatTime(record.timestampMs)}</span> },
   { title: "Partition", kind: "number", cell: (record) => record.partition },
   { title: "Offset", kind: "number", cell: (record) => <a href={hrefOf(record)}>{record.offset}</a> },
-  { title: "Key", cell: (record) => <PayloadPreview payload={record.key} /> },
+  {
+    title: "Key",
+    cell: ({ key, keyDecoding }) => (
+      <>
+        {keyDecoding.error !== undefined && <DecodingBadge decoding={keyDecoding} />} <PayloadPreview payload={key} />
+      </>
+    ),
+  },
   {
     title: "Value",
     kind: "name",
-    cell: ({ value, valueSize = 0 }) => (
+    cell: ({ value, valueDecoding, valueSize = 0 }) => (
       <>
         {valueSize >= LARGE_VALUE_BYTES && <Badge>{formatBytes(valueSize)}</Badge>}{" "}
-        <PayloadPreview payload={value} nullText="tombstone" />
+        <DecodingBadge decoding={valueDecoding} /> <PayloadPreview payload={value} nullText="tombstone" />
       </>
     ),
   },

@@ -16,7 +16,12 @@ export function RecordsTab({ topic, partitions }: { topic: Topic; partitions: Qu
   const { name } = topic.topic;
   const view = viewOf(parameters);
   const isLookup =
-    isCompacted(topic) && view.scope === "exact" && view.search !== "" && startsAtEnd(view) && !view.partition;
+    isCompacted(topic) &&
+    view.scope === "exact" &&
+    view.search !== "" &&
+    startsAtEnd(view) &&
+    !view.partition &&
+    !view.where;
   const live = parameters.live === "1" && startsAtEnd(view);
   const [reloads, setReloads] = useState(0);
   const reload = () => setReloads(reloads + 1);
@@ -39,12 +44,12 @@ export function RecordsTab({ topic, partitions }: { topic: Topic; partitions: Qu
         view={view}
         live={live}
         onChange={(next) => show(next, live)}
-        onToggleLive={() => show({ ...view, order: "newest", from: "", offset: "" }, !live)}
+        onToggleLive={() => show({ ...view, order: "newest", from: "", until: "", offset: "" }, !live)}
         onReload={reload}
       />
       <Card>
         {isLookup && !live ? (
-          <KeyLookup key={listKey} topic={name} recordKey={view.search} />
+          <KeyLookup key={listKey} topic={name} view={view} />
         ) : (
           <RecordList
             key={listKey}
@@ -60,6 +65,7 @@ export function RecordsTab({ topic, partitions }: { topic: Topic; partitions: Qu
         <RecordDrawer
           topic={topic}
           id={parameters.record}
+          view={view}
           onClose={() => replaceRoute(withParameters({ record: undefined }))}
         />
       )}
