@@ -41,6 +41,8 @@ class AccessTest(SecuredConsoleScene):
         browser.run("location.hash = '#/topics/secret'")
         browser.see("Permission denied")
         self.assertFalse(browser.has("Write record"))
+        browser.run("location.hash = '#/schemas/secret-value'")
+        browser.see("Schemas\nsecret-value", "Permission denied")
 
     def test_a_reader_reads_only_its_topics_until_it_is_deleted(self):
         for topic in ("shop.orders", "shop.cards", "payroll"):

@@ -227,6 +227,11 @@ class SchemasTest(ConsoleScene):
             self.register("large", {"type": "enum", "name": "E", "symbols": [f"{letter}{number}" for number in range(90_000)]})
         self.open("schemas/large?compare=1").see("differ too much", "The first 2,000 of 180,")
 
+    def test_subjects_are_listed_when_their_schemas_exceed_one_response(self):
+        for number in range(18):
+            self.register(f"wide{number}", {**ORDER, "doc": "x" * 1_000_000})
+        self.open("schemas?q=wide").see_column(0, sorted(f"wide{number}" for number in range(18)))
+
     def test_an_error_of_the_registry_is_shown(self):
         message = json.loads(self.request("GET", "/subjects/missing/versions").body)["message"]
         self.open("schemas/missing").see("Not found", message[1:])

@@ -38,10 +38,10 @@ export function refusedByProxy(): ApiError {
 }
 
 const REGISTRY_CODES: Record<number, string> = {
+  400: "invalid_argument",
   401: "unauthenticated",
   403: "permission_denied",
   404: "not_found",
-  413: "too_large",
 };
 
 /** The schema registry's errors have Confluent's shape, without a code or a reason. */

@@ -20,7 +20,7 @@ export function listSubjects(prefix: string, signal: AbortSignal): Promise<strin
   return get(`subjects?subjectPrefix=${encodeURIComponent(prefix)}`, signal);
 }
 
-/** Each entry comes with its schema, so pages shrink until they fit the registry's limit on a response. */
+/** Each entry comes with its schema, and the registry refuses a response above 16 MiB. Pages then shrink. */
 export async function listLatestVersions(signal: AbortSignal): Promise<SubjectVersion[]> {
   const all: SubjectVersion[] = [];
   for (let limit = SUBJECTS_PER_CALL; ;) {
@@ -29,7 +29,7 @@ export async function listLatestVersions(signal: AbortSignal): Promise<SubjectVe
       all.push(...page.map(({ subject, version, id, schemaType }) => ({ subject, version, id, schemaType })));
       if (page.length < limit) return all;
     } catch (error) {
-      if (limit === 1 || !hasReason(error, "TOO_LARGE")) throw error;
+      if (limit === 1 || !hasReason(error, "INVALID_ARGUMENT")) throw error;
       limit /= 10;
     }
   }
