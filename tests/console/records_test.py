@@ -113,7 +113,7 @@ class RecordsTest(ConsoleScene):
     def test_control_characters_are_shown_as_escape_sequences(self):
         self.create_topic()
         self.produce({"key": "\x00\x00\x00\x07", "value": "\x1b[31mred\x7f\x85"}, "\ufeffa\rb")
-        browser = self.open_records()
+        browser = self.open_records(raw=1)
         browser.see_column(KEY, ["null", r"\x00\x00\x00\x07"])
         browser.see_column(VALUE, [r"\ufeffa\rb", r"\x1b[31mred\x7f\u0085"])
         browser.click("0")

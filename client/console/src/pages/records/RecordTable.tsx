@@ -15,14 +15,7 @@ const COLUMNS: Column<TopicRecord>[] = [
   { title: "Timestamp", cell: (record) => <span className="muted">{formatTime(record.timestampMs)}</span> },
   { title: "Partition", kind: "number", cell: (record) => record.partition },
   { title: "Offset", kind: "number", cell: (record) => <a href={hrefOf(record)}>{record.offset}</a> },
-  {
-    title: "Key",
-    cell: ({ key, keyDecoding }) => (
-      <>
-        {keyDecoding.error !== undefined && <DecodingBadge decoding={keyDecoding} />} <PayloadPreview payload={key} />
-      </>
-    ),
-  },
+  { title: "Key", cell: (record) => <PayloadPreview payload={record.key} /> },
   {
     title: "Value",
     kind: "name",
