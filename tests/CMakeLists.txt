@@ -9,7 +9,7 @@ endif()
 
 # support first: its libraries are for the other folders.
 set(folders support unit unit/server_rpc proto storage raft raft_node sim crash mutants fuzz bench examples cluster console clients kafka
-            oidc torture abuse deploy kubernetes lint)
+            schemas oidc torture abuse deploy kubernetes lint)
 if(FLOTILLA_SANITIZE MATCHES "thread")
   list(REMOVE_ITEM folders proto raft sim fuzz) # their programs have one thread
 endif()

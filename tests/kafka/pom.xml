@@ -71,6 +71,16 @@
       </dependencies>
     </profile>
     <profile>
+      <id>avro</id>
+      <dependencies>
+        <dependency>
+          <groupId>org.apache.avro</groupId>
+          <artifactId>avro</artifactId>
+          <version>1.12.2</version>
+        </dependency>
+      </dependencies>
+    </profile>
+    <profile>
       <id>keycloak</id>
       <dependencies>
         <dependency>
