@@ -135,7 +135,7 @@ class AvroTest(TextSchemaScenes, RegistryScene):
     TYPE, INCOMPATIBLE = "AVRO", '"string"'
 
     def schemas(self):
-        def record(name, **fields):
+        def record(name, /, **fields):
             return {"type": "record", "name": name, "namespace": "shop", "fields": [{"name": k, "type": v} for k, v in fields.items()]}
 
         return [("shop.Address", record("Address", city="string")), ("shop.Customer", record("Customer", name="string", address="Address")),

@@ -54,7 +54,7 @@ class Generator:
         schema, subschemas = copy.deepcopy((schema, self._subschemas))
         known = list(self._subschemas)
         for _ in range(self.rng.randint(1, 2)):
-            subschema, targets = self.rng.choice(subschemas)
+            subschema, targets = self.rng.choice([(schema, []), self.rng.choice(subschemas)])
             keywords = sorted(subschema.keys() - {"$schema", self._definitions})
             if keywords and self.rng.random() < 0.4:
                 del subschema[self.rng.choice(keywords)]

@@ -25,6 +25,8 @@ class KarapaceTest(RegistryScene):
         said(self.run_cli("produce", "_schemas", HERE / "karapace/records.jsonl", "--jsonl"))
 
         for call in map(json.loads, (HERE / "karapace/answers.jsonl").read_text().splitlines()):
+            if call["status"] == 200 and "body" in call:  # Karapace's lookup omits the references
+                call["answer"]["references"] = call["body"].get("references", [])
             expected = (404, {"error_code": 40403}) if call["path"] in PERMANENTLY_DELETED else (call["status"], call["answer"])
             with self.subTest(f"{call['method']} {call['path']}"):
                 self.assertEqual(comparable(*self.request(call["method"], call["path"], call.get("body"))), comparable(*expected))

@@ -8,7 +8,7 @@ import packages
 from google.protobuf import descriptor_pb2, descriptor_pool, json_format, message_factory
 from google.protobuf.descriptor import FieldDescriptor as Field
 
-from registry_scene import TEXTS, RegistryScene, frame, random_integer, random_real, same_json
+from registry_scene import TEXTS, RegistryScene, frame, random_integer, random_real, same_json, to_float32
 from scene import main
 from secured import said
 
@@ -92,6 +92,11 @@ def tagged(number, wire_type, data):
     return varint(number << 3 | wire_type) + size + data + end
 
 
+def is_needed(field):
+    """A map entry without its value lacks that value's required fields. libprotobuf refuses such a record, and Python does not."""
+    return field.message_type and any(member.is_required for member in field.message_type.fields)
+
+
 class RecordGenerator:
     """Writes what the encoding allows and a serializer seldom does: fields in any order, repeated, packed or not, and unknown."""
 
@@ -112,7 +117,7 @@ class RecordGenerator:
 
     def _field(self, field, depth):
         if field.message_type and field.message_type.GetOptions().map_entry:
-            parts = [self._field(part, depth) for part in field.message_type.fields if self._rng.random() < 0.9]
+            parts = [self._field(part, depth) for part in field.message_type.fields if self._rng.random() < 0.9 or is_needed(part)]
             return tagged(field.number, SIZED, b"".join(self._rng.sample(parts, len(parts))))
         if field.message_type:
             wire_type = GROUP_START if field.type == Field.TYPE_GROUP else SIZED
@@ -162,14 +167,17 @@ class RecordGenerator:
             case "Any":
                 files = [self._file, *self._file.dependencies]
                 packed = rng.choice([file.message_types_by_name[name] for file in files for name in sorted(file.message_types_by_name)])
-                message.type_url, message.value = f"example.org/{packed.full_name}", self.message(packed, depth - 1)
+                # Also an empty value is written, or a merge would keep the value of another type.
+                return tagged(1, SIZED, f"example.org/{packed.full_name}".encode()) + tagged(2, SIZED, self.message(packed, depth - 1))
             case _:
                 return None
         return message.SerializeToString(deterministic=True)
 
 
 def same_leaf(ours, theirs):
-    """The printer writes a whole number of a Value without its point."""
+    """The printer rounds a 32-bit float to at most nine digits, and writes a whole number of a Value without its point."""
+    if isinstance(theirs, float) and type(ours) in (int, float):
+        return float(f"{theirs:.9g}") == theirs and to_float32(ours) == to_float32(theirs)
     return ours == theirs and isinstance(ours, bool) == isinstance(theirs, bool)
 
 

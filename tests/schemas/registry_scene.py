@@ -1,6 +1,6 @@
 """A gateway that serves the schema registry, and the calls that these tests share."""
 import base64
-import contextlib
+import ctypes
 import http.client
 import json
 import os
@@ -30,6 +30,10 @@ def frame(schema_id, payload):
 
 def to_base64(data):
     return base64.b64encode(data).decode()
+
+
+def to_float32(number):
+    return ctypes.c_float(number).value
 
 
 def random_integer(rng, bits):
@@ -116,8 +120,6 @@ def same_json(ours, theirs, same_leaf=lambda ours, theirs: type(ours) is type(th
         return isinstance(ours, dict) and ours.keys() == theirs.keys() and all(same_json(ours[k], theirs[k], same_leaf) for k in ours)
     if isinstance(theirs, list):
         return isinstance(ours, list) and len(ours) == len(theirs) and all(same_json(*pair, same_leaf) for pair in zip(ours, theirs))
-    if isinstance(theirs, float) and type(ours) in (int, float):
-        with contextlib.suppress(OverflowError):
-            return float(ours) == theirs or struct.unpack("f", struct.pack("f", ours)) == (theirs,)
-        return False
+    if isinstance(theirs, float) and type(ours) in (int, float) and theirs in (float(ours), to_float32(ours)):
+        return True
     return same_leaf(ours, theirs)
