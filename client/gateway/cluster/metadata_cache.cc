@@ -76,6 +76,9 @@ Task<client::Result<TopicPointer>> MetadataCache::Find(v1::TopicRef topic, std::
 Task<client::Result<TopicPointer>> MetadataCache::FindSettings(Caller& caller, v1::TopicRef topic) {
   const std::stop_token stop = caller.stop;
   client::Result<TopicPointer> cached = co_await Find(topic, stop);
+  if (!cached.ok() && cached.error().retry() != client::Retry::kNever) {
+    if (const auto stale = entries_.find(topic.name()); stale != entries_.end()) co_return stale->second.topic;
+  }
   if (cached.error().code() != client::ErrorCode::kPermissionDenied) co_return std::move(cached);
   const std::vector<v1::TopicRef> topics(1, topic);
   const client::Result<std::vector<TopicPointer>> described = co_await Describe(caller, topics);

@@ -37,6 +37,7 @@ class MetadataCache {
   Task<client::Result<TopicPointer>> Find(v1::TopicRef topic, std::stop_token stop);
 
   // Find, for enforcing a topic's settings. If the gateway's user may not describe the topic, it asks as `caller`, who outlives the task.
+  // After a transient error it returns an older answer, so that writes go on.
   Task<client::Result<TopicPointer>> FindSettings(Caller& caller, v1::TopicRef topic);
 
   // Passes the hints on to the NodePool. That ignores the hints of a topic that it does not know, so one such topic is described first.

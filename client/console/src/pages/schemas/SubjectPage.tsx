@@ -62,7 +62,10 @@ function Versions({ subject, versions }: { subject: string; versions: number[] }
         <Select
           label="Compare with"
           value={base}
-          options={[["", "No comparison"], ...options("Changes from version")]}
+          options={[
+            ["", "No comparison"],
+            ...options("Changes from version").filter(([number]) => number !== version || number === base),
+          ]}
           onChange={setBase}
         />
       </div>
