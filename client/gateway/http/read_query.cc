@@ -95,8 +95,8 @@ RecordFormat ParseRecordFormat(Parameters& parameters) {
 }
 
 client::Result<ReadQuery> ParseReadQuery(const std::string& topic, const Request& request, const Target& target, int64_t now_ms) {
-  Parameters parameters(target, {"order", "from", "offset", "cursor", "partition", "limit", "search", "in", "key", "truncate", "until",
-                                 "where", "decode", "integer_key", "integer_headers"});
+  Parameters parameters(target, {"order", "from", "offset", "cursor", "partition", "limit", "search", "in", "where", "until", "key",
+                                 "truncate", "decode", "integer_key", "integer_headers"});
   ReadQuery query;
   query.topic = topic;
   const std::string accept = cli::LowerCase(std::string(FindField(request.headers, "accept").value_or("")));

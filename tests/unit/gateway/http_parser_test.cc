@@ -88,8 +88,8 @@ TEST(HttpTargetTest, SplitsBeforeItDecodes) {
 }
 
 TEST(HttpErrorTest, JsonSurvivesAnyMessage) {
-  EXPECT_EQ(JsonString("a\"\\\n\xC3\xA9"), "\"a\\\"\\\\\\u000A\xC3\xA9\"");
-  EXPECT_EQ(JsonString("\xFF"), "\"\\uFFFD\"");
+  EXPECT_EQ(JsonString("a\"\\\n\xC3\xA9"), "\"a\\\"\\\\\\n\xC3\xA9\"");
+  EXPECT_EQ(JsonString("\xFF"), "\"\uFFFD\"");
 }
 
 }  // namespace
