@@ -140,9 +140,10 @@ struct SchemaCommand {
       std::string level = arguments.compatibility;
       for (char& c : level) c = c == '-' ? '_' : static_cast<char>(std::toupper(static_cast<unsigned char>(c)));
       const bool resets = level == "DEFAULT";
-      const client::Error error =
+      client::Error error =
           Call({.method = resets ? "DELETE" : "PUT", .path = request.path, .body = schemas::JsonText({{"compatibility", level}})}).error();
-      if (!error.ok() && !(resets && error.code() == client::ErrorCode::kNotFound)) return error;
+      const bool was_default = resets && error.code() == client::ErrorCode::kNotFound;
+      if (!error.ok() && !was_default) return error;
     }
     FLOTILLA_ASSIGN_OR_RETURN_ERROR(const Json reply, Call(request));
     const Json& level = schemas::MemberOf(reply, "compatibilityLevel");

@@ -176,7 +176,7 @@ client::Error ValidateRecord(const std::string& topic, Validation level, const c
                              Budget& budget) {
   for (const bool is_key : {true, false}) {
     if (!(is_key ? record.key() : record.value())) continue;
-    const client::Error key_subject = is_key ? find(KeySubjectOf(topic)).error : client::Error();
+    client::Error key_subject = is_key ? find(KeySubjectOf(topic)).error : client::Error();
     if (key_subject.code() == client::ErrorCode::kNotFound) continue;
     if (!key_subject.ok()) return key_subject;
     const std::optional<Envelope> envelope = OpenEnvelope(record, is_key);

@@ -99,7 +99,7 @@ class AvroDecoder {
     std::string_view bytes;
     if (!Take(sizeof(Number), bytes)) return false;
     Number number = 0;
-    std::memcpy(&number, bytes.data(), sizeof number);
+    std::memcpy(&number, bytes.data(), bytes.size());
     AppendNumber(number, json_);
     return true;
   }

@@ -21,8 +21,8 @@ struct ApiCall {
 
   // SUBJECT_NOT_FOUND also if all versions are deleted, unless `with_deleted`.
   client::Result<const Versions*> FindSubject(const std::string& name, bool with_deleted) const;
-  // `number` may be "latest" or -1.
-  client::Result<NumberedVersion> FindVersion(const std::string& name, std::string_view number, bool with_deleted) const;
+  // `text` is a number, or "latest" or -1.
+  client::Result<NumberedVersion> FindVersion(const std::string& name, std::string_view text, bool with_deleted) const;
   // Of the subject, else the global one, else the default.
   std::string_view EffectiveSetting(Setting setting) const;
 

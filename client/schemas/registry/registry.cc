@@ -174,9 +174,9 @@ const std::string& Registry::DigestOf(const StoredSchema& schema) const {
   return schema.digest;
 }
 
-std::string Registry::KeyAsWritten(std::string key) const {
+std::string Registry::KeyAsWritten(const std::string& key) const {
   const auto foreign = foreign_keys_.find(key);
-  return foreign == foreign_keys_.end() ? std::move(key) : foreign->second;
+  return foreign == foreign_keys_.end() ? key : foreign->second;
 }
 
 RegistryRecord Registry::VersionRecord(const SubjectVersion& name, const Version* version) const {

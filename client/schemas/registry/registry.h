@@ -95,7 +95,7 @@ class Registry {
   bool ApplyVersion(const SubjectVersion& name, const Json& value);
   void Erase(const SubjectVersion& name);
   void ClearDeleted(const std::string& subject);
-  std::string KeyAsWritten(std::string key) const;
+  std::string KeyAsWritten(const std::string& key) const;
 
   std::map<std::string, Versions, std::less<>> subjects_;
   std::map<int32_t, IdEntry> ids_;

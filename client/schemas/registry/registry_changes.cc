@@ -74,7 +74,7 @@ class CompatibilityCheck {
       return messages.push_back(old_name + " has the type " + std::string(FormatName(old_format)));
     const client::Result<SchemaPointer> old = call_.registry.Parse(*version.schema);
     if (!old.ok()) return messages.push_back(old_name + " is invalid: " + std::string(old.error().message()));
-    if (!budget_.Spend(kParseCost * (*old)->description().bytes)) return messages.push_back(kTooComplexToCompare);
+    if (!budget_.Spend(kParseCost * (*old)->description().bytes)) return Add(old_name, {Problem(kTooComplexToCompare)});
     if (!level_.starts_with("FORWARD")) Add("the new schema cannot read " + old_name, schema_.CheckReads(**old, budget_));
     if (!level_.starts_with("BACKWARD")) Add(old_name + " cannot read the new schema", (*old)->CheckReads(schema_, budget_));
   }
