@@ -63,11 +63,11 @@ class SerializerScenes:
     def register_order(self):
         self.serializer()(self.message(ORDER), SerializationContext(self.topic, MessageField.VALUE))
 
-    def assert_cli_shows(self, value):
+    def assert_cli_shows(self, value, **members):
         latest = self.call("GET", f"/subjects/{self.subject}/versions/latest")
         record, = self.decoded_records()
         self.assertEqual(record.get("value"), value, record)
-        self.assertEqual(record["value_schema"], {"type": self.TYPE, **{key: latest[key] for key in ("id", "subject", "version")}})
+        self.assertEqual(record["value_schema"], {"type": self.TYPE, **members, **{key: latest[key] for key in ("id", "subject", "version")}})
 
     def assert_order_is_read(self, config=None):
         self.assertEqual(self.receive(self.deserializer(config)), self.message(ORDER))
@@ -189,18 +189,18 @@ class ProtobufTest(SerializerScenes, RegistryScene):
     def deserializer(self, config=None):
         return ProtobufDeserializer(self.Order, config, self.registry())
 
-    def assert_round_trip(self, message_class, value):
+    def assert_round_trip(self, message_class, value, **members):
         self.create_topic(config={"schema_validation": "payload"})
         message = json_format.ParseDict(value, message_class())
         sent = self.send(ProtobufSerializer(message_class, self.registry()), message).value()
         self.assertEqual(self.receive(ProtobufDeserializer(message_class, None, self.registry())), message)
-        self.assert_cli_shows(value)
+        self.assert_cli_shows(value, **members)
         name = message_class.DESCRIPTOR.full_name
         said(self.run_cli("produce", self.topic, "--subject", self.subject, "--message", name, typed=json.dumps(value)))
         self.assertEqual(self.client.values(self.topic), [sent, sent])
 
     def test_a_nested_message_after_a_map_field(self):
-        self.assert_round_trip(self.Cart.Line, {"sku": "anchor"})
+        self.assert_round_trip(self.Cart.Line, {"sku": "anchor"}, message="shop.Cart.Line")
 
     def test_well_known_and_common_types_need_no_reference(self):
         self.assert_round_trip(self.Payment, PAYMENT)
