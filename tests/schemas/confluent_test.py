@@ -67,7 +67,8 @@ class SerializerScenes:
         latest = self.call("GET", f"/subjects/{self.subject}/versions/latest")
         record, = self.decoded_records()
         self.assertEqual(record.get("value"), value, record)
-        self.assertEqual(record["value_schema"], {"type": self.TYPE, **members, **{key: latest[key] for key in ("id", "subject", "version")}})
+        members.update({key: latest[key] for key in ("id", "subject", "version")})
+        self.assertEqual(record["value_schema"], {"type": self.TYPE, **members})
 
     def assert_order_is_read(self, config=None):
         self.assertEqual(self.receive(self.deserializer(config)), self.message(ORDER))
