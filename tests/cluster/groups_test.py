@@ -286,6 +286,7 @@ class GroupsTest(ClusterTest):
         coordinator.kill()
         others = self.cluster.others(coordinator)
         for first in range(3):
+            self.cluster.leader_of(self.topic, first, via=others[0])  # a write that reaches the dead leader has an unknown outcome
             for _ in range(10):
                 self.assert_written(others[0].client.write(self.topic, b"after", partition=first))
         self.wait_until_handled(workers, 90)
@@ -512,6 +513,7 @@ class GroupsTest(ClusterTest):
         before = self.describe()
         self.nodes[1].kill()
         for partition in range(4):
+            self.cluster.leader_of(self.topic, partition, via=self.nodes[0])
             self.assert_written(self.client.write(self.topic, b"after", partition=partition))
         self.wait_until_handled(members, 84)
         after = self.describe()
