@@ -225,6 +225,7 @@ class WatchTest(CommandLineScene):
         self.create_topic(partitions=4, replication_factor=1)
         self.flotilla("topic", "alter", self.topic, "-r", "3")
         self.flotilla("partition", "moves", "--watch")
+        self.cluster.wait_for_metadata()
 
         def replica_counts():
             return [len(one["partition"]["replicas"]) for one in self.json_of("partition", "list", self.topic)["partitions"]]
@@ -235,6 +236,7 @@ class WatchTest(CommandLineScene):
         self.create_topic()
         self.addCleanup(self.flotilla, "node", "undrain", "2")
         self.assertIn("node 2 is drained", self.flotilla("node", "drain", "2", "--watch").stderr)
+        self.cluster.wait_for_metadata()
         self.assertIn("is drained", self.flotilla("partition", "transfer-leader", f"{self.topic}/0", "--to", "2", code=2).stderr)
 
 

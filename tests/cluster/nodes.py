@@ -190,6 +190,15 @@ class Cluster:
             and health.partitions_under_replicated == 0
         )
 
+    def wait_for_metadata(self):
+        """Every node has the changes that were acknowledged so far. A node answers from its own copy of the metadata, which can lag."""
+        def version(node, **request):
+            return node.client.cluster.GetMetadata(cluster_pb2.GetMetadataRequest(**request), timeout=PATIENCE_S).version
+
+        newest = max(version(node) for node in self.nodes)
+        for node in self.nodes:
+            version(node, min_version=newest)
+
     def check_alive(self):
         for node in self.nodes:
             node.check_alive()
