@@ -61,6 +61,7 @@ inline constexpr Feature kSelfHealing{9, "The settings replace_wiped_nodes, repl
 inline constexpr Feature kTieredStorage{9, "Tiered storage and its settings."};
 inline constexpr Feature kIdentityProviders{9, "Identity providers and their users."};
 inline constexpr Feature kSchemaValidation{9, "The setting schema_validation."};
+inline constexpr Feature kKafkaBatches{9, "Compressed Kafka batches are stored as their producers sent them."};
 
 // Every feature, ordered by level.
 inline constexpr std::array kAll = {kBase,
@@ -98,7 +99,8 @@ inline constexpr std::array kAll = {kBase,
                                     kSelfHealing,
                                     kTieredStorage,
                                     kIdentityProviders,
-                                    kSchemaValidation};
+                                    kSchemaValidation,
+                                    kKafkaBatches};
 
 inline constexpr uint32_t kLowestLevel = kAll.front().level;
 inline constexpr uint32_t kHighestLevel = kAll.back().level;

@@ -1,5 +1,6 @@
 # base and log hold the vocabulary and the contracts; rocks and memory are the two implementations; tls has keys and
-# certificates; objects reaches object stores, oidc identity providers, and tier has the formats of tiered storage.
+# certificates; objects reaches object stores, oidc identity providers, tier has the formats of tiered storage, and kafka reads Kafka's
+# record batches.
 # Only rocks sees RocksDB, and nobody through its headers.
 flotilla_library(
   flotilla_base
@@ -19,6 +20,7 @@ flotilla_library(
 
 add_subdirectory(tls)
 if(NOT FLOTILLA_CLIENT_ONLY)
+  add_subdirectory(kafka)
   add_subdirectory(memory)
   add_subdirectory(objects)
   add_subdirectory(oidc)

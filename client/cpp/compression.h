@@ -15,8 +15,9 @@ namespace flotilla::client {
 // With the numbers of flotilla.v1.Codec.
 enum class Codec {
   kNone = 1,
-  kLz4 = 2,   // costs little time
-  kZstd = 3,  // makes the smaller batches
+  kLz4 = 2,    // costs little time
+  kZstd = 3,   // makes the smaller batches
+  kKafka = 4,  // only for the gateway: this library neither writes it nor asks for it
 };
 
 // Empty: a frame would not be smaller than the records. `codec` is not kNone.

@@ -45,7 +45,8 @@ flotilla_library(
   flotilla_gateway_schemas
   SOURCES schemas/local_registry.cc schemas/registry_log.cc schemas/schema_service.cc schemas/validation.cc
   HEADERS light
-  PUBLIC flotilla_gateway_cluster flotilla_schemas)
+  PUBLIC flotilla_gateway_cluster flotilla_schemas
+  PRIVATE flotilla_kafka_batch)
 
 add_subdirectory(http)
 add_subdirectory(kafka/wire)

@@ -48,4 +48,4 @@ flotilla_library(
     transaction_marker.cc
     unapplied_keys.cc
   PUBLIC flotilla_raft flotilla_refusal flotilla_tier
-  PRIVATE flotilla_compression)
+  PRIVATE flotilla_compression flotilla_kafka_batch)

@@ -4,6 +4,7 @@
 
 #include "server/errors/refusal.h"
 #include "storage/base/compression.h"
+#include "storage/kafka/records.h"
 
 namespace flotilla::partition {
 
@@ -17,6 +18,7 @@ const char* CodecName(Codec codec) {
     case Codec::kNone: return "none";
     case Codec::kLz4: return "lz4";
     case Codec::kZstd: return "zstd";
+    case Codec::kKafka: return "kafka";
   }
   return "unknown";
 }
@@ -29,7 +31,9 @@ Result<Codec> CodecOf(uint32_t number) {
 
 Status DecompressFrame(Codec codec, std::string_view frame, char* out, size_t bytes) {
   CHECK(codec != Codec::kNone);
-  Status status = codec == Codec::kLz4 ? compression::DecompressLz4(frame, out, bytes) : compression::DecompressZstd(frame, out, bytes);
+  Status status = codec == Codec::kLz4    ? compression::DecompressLz4(frame, out, bytes)
+                  : codec == Codec::kZstd ? compression::DecompressZstd(frame, out, bytes)
+                                          : kafka_batch::ToRecordSet(frame, out, bytes);
   if (status.ok()) return status;
   const std::string name = CodecName(codec);
   const std::string problem(status.message());
@@ -43,7 +47,7 @@ Status DecompressFrame(Codec codec, std::string_view frame, char* out, size_t by
 }
 
 std::string CompressFrame(Codec codec, std::string_view input) {
-  CHECK(codec != Codec::kNone);
+  CHECK(codec == Codec::kLz4 || codec == Codec::kZstd);
   constexpr int kFastestLevel = 1;  // a producer waits meanwhile
   if (codec == Codec::kZstd) return compression::CompressZstd(input, kFastestLevel);
   return compression::CompressLz4(input, compression::Lz4Layout::kSmallBlocks);

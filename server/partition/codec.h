@@ -29,7 +29,7 @@ class CodecSet {
     bits_ |= Bit(codec);
     return *this;
   }
-  static CodecSet All() { return CodecSet().Add(Codec::kLz4).Add(Codec::kZstd); }
+  static CodecSet All() { return CodecSet().Add(Codec::kLz4).Add(Codec::kZstd).Add(Codec::kKafka); }
   bool Has(Codec codec) const { return codec == Codec::kNone || (bits_ & Bit(codec)) != 0; }
 
  private:
@@ -40,7 +40,7 @@ class CodecSet {
 // Fills [out, out + bytes) with the content of one frame. CORRUPT_RECORDS: it is no frame, it is damaged, it needs a dictionary,
 // something follows it, or its content is not of `bytes` bytes. `codec` is not kNone.
 Status DecompressFrame(Codec codec, std::string_view frame, char* out, size_t bytes);
-// `codec` is not kNone.
+// `codec` is kLz4 or kZstd.
 std::string CompressFrame(Codec codec, std::string_view input);
 
 }  // namespace flotilla::partition

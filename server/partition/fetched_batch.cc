@@ -47,6 +47,15 @@ Status DecompressBatch(FetchedBatch* batch) {
   return {};
 }
 
+void CompressFetchedBatch(Codec codec, FetchedBatch* batch) {
+  std::string frame = CompressFrame(codec, batch->records.view());
+  if (frame.size() >= batch->records.size()) return;
+  batch->header.codec = codec;
+  batch->header.uncompressed_bytes = static_cast<uint32_t>(batch->records.size());
+  batch->header.crc32c = crc32c::Value(frame);
+  batch->records = Bytes(std::move(frame));
+}
+
 Result<BatchSelection> SelectBatches(std::span<const storage::Entry> entries, const SelectionRule& rule) {
   BatchSelection selected{.next_offset = rule.from, .next_index = entries.front().index()};
   for (const storage::Entry& entry : entries) {

@@ -25,6 +25,8 @@ struct FetchedBatch {
 // For a reader that does not accept the batch's codec: replaces the records by what they decompress to. Any
 // thread. DATA_LOSS if they do not, which was checked when they were appended.
 Status DecompressBatch(FetchedBatch* batch);
+// `batch` has no codec, and stays so unless it becomes smaller. Any thread.
+void CompressFetchedBatch(Codec codec, FetchedBatch* batch);
 
 struct SelectionRule {
   // Batches with a record in [from, end). `end` is a batch boundary.

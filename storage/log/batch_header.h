@@ -12,9 +12,9 @@
 namespace flotilla::storage {
 
 // Stored in entries, with the numbers of flotilla.v1.Codec: never reused.
-enum class Codec : uint8_t { kNone = 1, kLz4 = 2, kZstd = 3 };
+enum class Codec : uint8_t { kNone = 1, kLz4 = 2, kZstd = 3, kKafka = 4 };
 
-inline bool IsCodec(uint32_t number) { return number >= 1 && number <= 3; }
+inline bool IsCodec(uint32_t number) { return number >= 1 && number <= 4; }
 
 // Stored, with the numbers of flotilla.v1: never reused.
 enum class TimestampType : uint8_t { kCreateTime = 1, kAppendTime = 2 };

@@ -12,14 +12,20 @@ using namespace flotilla::gateway::wire;
 namespace {
 
 void ProduceAndFetch(std::string_view batch) {
+  // What a node does with any producer's batch.
+  (void)kafka_batch::ToRecordSet(batch, 2 * batch.size());
   DecompressionBudget budget = {.bytes_left = size_t{1} << 20};
-  const ProduceResult result = TranscodeProduced(batch, {.api_version = 7}, budget);
+  const ProduceResult result = TranscodeProduced(batch, {.api_version = 7, .nodes_store_kafka_batches = true}, budget);
   const auto* produced = std::get_if<ProducedBatch>(&result);
   if (produced == nullptr) return;
-  const client::BatchView stored = {.codec = produced->codec,
+  const client::BatchView stored = {.record_count = produced->record_count,
+                                    .codec = produced->codec,
                                     .uncompressed_bytes = static_cast<size_t>(produced->uncompressed_bytes),
                                     .records = produced->content.view()};
-  CHECK_EQ(TranscodeFetched({&stored, 1}, {.end_offset = produced->record_count})->next_offset, produced->record_count);
+  for (const Compression compression : {Compression::kNone, Compression::kZstd}) {
+    const FetchOptions options = {.end_offset = produced->record_count, .stored_compression_max = compression};
+    CHECK_EQ(TranscodeFetched({&stored, 1}, options)->next_offset, produced->record_count);
+  }
 }
 
 }  // namespace
@@ -30,7 +36,13 @@ FLOTILLA_FUZZ(input) {
     // Mutations break the length and the CRC, and would never reach the records.
     std::string repaired(input);
     Reader reader(input);
-    WriteBatchHeader(ReadBatchHeader(reader), repaired.data(), repaired.size());
+    BatchHeader header = ReadBatchHeader(reader);
+    WriteBatchHeader(header, repaired.data(), repaired.size());
+    ProduceAndFetch(repaired);
+    // Nor would they get through a decompressor.
+    header.attributes = static_cast<uint16_t>(Compression::kLz4);
+    repaired.replace(BatchHeader::kBytes, std::string::npos, CompressLz4(reader.rest()).view());
+    WriteBatchHeader(header, repaired.data(), repaired.size());
     ProduceAndFetch(repaired);
   }
   const client::BatchView stored = {.records = input};

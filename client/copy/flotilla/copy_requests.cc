@@ -43,12 +43,14 @@ class CopyRequestEncoder {
  private:
   Error AddLargeRecord(const Batch& batch) {
     Batch sent = batch;
-    if (batch.codec == client::Codec::kNone) {
+    if (batch.codec != client::Codec::kZstd) {
       if (crc32c::Value(batch.content.view()) != batch.crc32c) {
         return Error(client::ErrorCode::kDataLoss, client::reasons::kCorruptMessage, client::Retry::kNever,
                      "the batch at offset " + std::to_string(batch.base_offset) + " fails its CRC check");
       }
-      sent = WithRecords(batch, batch.content, client::Codec::kZstd);
+      const Result<Bytes> records = OpenBatch(batch);
+      if (!records.ok()) return records.error();
+      sent = WithRecords(batch, *records, client::Codec::kZstd);
     }
     if (sent.content.size() > kCopyBatchBytesMax) {
       return Error(client::ErrorCode::kInvalidArgument, "RECORD_TOO_LARGE", client::Retry::kNever,

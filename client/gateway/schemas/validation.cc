@@ -5,6 +5,7 @@
 #include "client/gateway/cluster/limits.h"
 #include "flotilla/v1/produce.pb.h"
 #include "flotilla/v1/transaction.pb.h"
+#include "storage/kafka/records.h"
 
 namespace flotilla::gateway {
 namespace {
@@ -13,6 +14,12 @@ namespace {
 struct BatchCheck {
   client::Result<client::FetchedMessage> Unpacked() const {
     client::FetchedMessage message{.next_offset = batch.record_count, .batches = {batch}};
+    if (batch.codec == client::Codec::kKafka) {
+      const Result<Bytes> records = kafka_batch::ToRecordSet(batch.records, batch.uncompressed_bytes);
+      if (!records.ok()) return schemas::kInvalidRecord(std::string(records.status().message()));
+      message.bytes = *records;
+      message.batches = {{.record_count = batch.record_count, .records = records->view()}};
+    }
     if (client::Error error = client::Unpack(&message); !error.ok()) return error;
     return message;
   }

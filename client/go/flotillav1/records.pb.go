@@ -81,6 +81,11 @@ const (
 	Codec_CODEC_LZ4 Codec = 2
 	// One Zstandard frame, without dictionary.
 	Codec_CODEC_ZSTD Codec = 3
+	// One compressed Kafka record batch of magic 2, as its producer sent it (storage/kafka/README.md). It stands for the
+	// RecordSet with the same records. The gateway writes and reads it. Needs feature level 9. A reader that does not
+	// accept it gets LZ4 if it accepts that. A reader that accepts it gets whole batches: the first of a partition may
+	// exceed the partition's limit, and the first of a response every limit except `receive_bytes_max`.
+	Codec_CODEC_KAFKA Codec = 4
 )
 
 // Enum value maps for Codec.
@@ -90,12 +95,14 @@ var (
 		1: "CODEC_NONE",
 		2: "CODEC_LZ4",
 		3: "CODEC_ZSTD",
+		4: "CODEC_KAFKA",
 	}
 	Codec_value = map[string]int32{
 		"CODEC_UNSPECIFIED": 0,
 		"CODEC_NONE":        1,
 		"CODEC_LZ4":         2,
 		"CODEC_ZSTD":        3,
+		"CODEC_KAFKA":       4,
 	}
 )
 
@@ -827,14 +834,15 @@ const file_flotilla_v1_records_proto_rawDesc = "" +
 	"\acontentB\x13\n" +
 	"\x11_min_timestamp_msB\x13\n" +
 	"\x11_max_timestamp_msB\t\n" +
-	"\a_crc32cJ\x04\b\x12\x10\x19*S\n" +
+	"\a_crc32cJ\x04\b\x12\x10\x19*d\n" +
 	"\x05Codec\x12\x15\n" +
 	"\x11CODEC_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +
 	"CODEC_NONE\x10\x01\x12\r\n" +
 	"\tCODEC_LZ4\x10\x02\x12\x0e\n" +
 	"\n" +
-	"CODEC_ZSTD\x10\x03\"\x04\b\x04\x10\a*o\n" +
+	"CODEC_ZSTD\x10\x03\x12\x0f\n" +
+	"\vCODEC_KAFKA\x10\x04\"\x04\b\x05\x10\a*o\n" +
 	"\rTimestampType\x12\x1e\n" +
 	"\x1aTIMESTAMP_TYPE_UNSPECIFIED\x10\x00\x12\x1e\n" +
 	"\x1aTIMESTAMP_TYPE_CREATE_TIME\x10\x01\x12\x1e\n" +

@@ -103,7 +103,8 @@ Status CheckWrappingSequence(const RawItem& item, const metadata::Image& image) 
                                                std::to_string(partition::limits::kSequenceWrap - 1));
 }
 
-Result<partition::Codec> CodecOfContent(const RawBatch& batch) {
+Result<partition::Codec> CodecOfContent(const RawBatch& batch, const metadata::Image& image) {
+  if (batch.codec == v1::CODEC_KAFKA) FLOTILLA_RETURN_IF_ERROR(metadata::CheckLevel("CODEC_KAFKA", feature::kKafkaBatches.level, image));
   if (batch.codec == v1::CODEC_UNSPECIFIED) {
     if (!batch.compressed) return partition::Codec::kNone;
     return Refuse(Refusal::kCorruptRecords, "compressed_records without a codec; set the codec");
@@ -237,7 +238,7 @@ Result<partition::CopyAppend> CopyAppendOf(const RawCopyAppend& raw) {
 }
 
 // The records are validated, and otherwise stay as they are.
-Result<PreparedBatch> PrepareCopiedBatch(RawItem item) {
+Result<PreparedBatch> PrepareCopiedBatch(RawItem item, const metadata::Image& image) {
   if (item.expected_next_offset || item.expected_key_offset || item.expected_key_absent) {
     return WrongField("copy", "an append to a copy has another condition; leave it out");
   }
@@ -246,7 +247,7 @@ Result<PreparedBatch> PrepareCopiedBatch(RawItem item) {
   if (!batch.content) return WrongField("batch.records", "a batch without records; send at least one, or no batch");
   if (batch.producer_id != 0) return WrongField("batch.producer_id", "an append to a copy has a producer_id; leave it out");
   FLOTILLA_RETURN_IF_ERROR(CheckNumbers(item));
-  const Result<partition::Codec> codec = CodecOfContent(batch);
+  const Result<partition::Codec> codec = CodecOfContent(batch, image);
   if (!codec.ok()) return codec.status();
   const partition::BatchClaims claims = ClaimsOf(batch, *codec);
   return partition::PrepareBatch(*std::move(batch.content), claims);
@@ -260,8 +261,10 @@ bool NamesWhatIsNotThere(const RawProduce& request, const metadata::Image& image
   if (request.transaction_id != 0 && !metadata::AcceptsTransactions(**topic)) return true;
   const auto there = static_cast<int64_t>((*topic)->partitions.size());
   const int64_t mode_epoch = metadata::ModeStateOf(**topic).epoch;
-  const auto is_ahead = [there, mode_epoch](const RawItem& item) {
-    return item.partition.value_or(0) >= there || (item.copy && item.copy->mode_epoch > mode_epoch);
+  const bool has_kafka_batches = image.feature_level() >= feature::kKafkaBatches.level;
+  const auto is_ahead = [there, mode_epoch, has_kafka_batches](const RawItem& item) {
+    return item.partition.value_or(0) >= there || (item.copy && item.copy->mode_epoch > mode_epoch) ||
+           (item.batch && item.batch->codec == v1::CODEC_KAFKA && !has_kafka_batches);
   };
   return request.partition_count > there || std::any_of(request.items.begin(), request.items.end(), is_ahead);
 }
@@ -332,7 +335,7 @@ Result<std::vector<ProducePart>> ProduceSplitter::Parts(RawItem item, const Targ
   FLOTILLA_RETURN_IF_ERROR(CheckNumbers(item));
   FLOTILLA_RETURN_IF_ERROR(CheckWrappingSequence(item, target.image));
   if (item.partition) FLOTILLA_RETURN_IF_ERROR(CheckItemPartition(*item.partition, target.topic));
-  const Result<partition::Codec> codec = CodecOfContent(*item.batch);
+  const Result<partition::Codec> codec = CodecOfContent(*item.batch, target.image);
   if (!codec.ok()) return codec.status();
   if (!item.partition && *codec != partition::Codec::kNone) {
     return WrongField("partition",
@@ -382,7 +385,7 @@ Result<std::vector<ProducePart>> ProduceSplitter::CopyParts(RawItem item, const 
   FLOTILLA_RETURN_IF_ERROR(CheckItemPartition(number, target.topic));
   const Result<partition::CopyAppend> copy = CopyAppendOf(raw);
   if (!copy.ok()) return copy.status();
-  Result<PreparedBatch> batch = PrepareCopiedBatch(std::move(item));
+  Result<PreparedBatch> batch = PrepareCopiedBatch(std::move(item), target.image);
   if (!batch.ok()) return batch.status();
   FLOTILLA_RETURN_IF_ERROR(partition::ValidateCopyAppend(*copy, batch->summary.records));
   // The image is current if the append's epoch is newer (NamesWhatIsNotThere), so no leader should wait for that epoch.

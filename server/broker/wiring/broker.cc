@@ -352,7 +352,7 @@ v1::GetServerInfoResponse Broker::ServerInfo() const {
   out.set_producer_batches_remembered(static_cast<int32_t>(partition::limits::kRunsPerProducerMax));
   out.set_producer_idle_ms(partition::limits::kProducerIdleMillisMax);
   out.set_connections_max(static_cast<int32_t>(options_.connections_max));
-  for (const v1::Codec codec : {v1::CODEC_NONE, v1::CODEC_LZ4, v1::CODEC_ZSTD}) info.add_codecs(codec);
+  for (const v1::Codec codec : {v1::CODEC_NONE, v1::CODEC_LZ4, v1::CODEC_ZSTD, v1::CODEC_KAFKA}) info.add_codecs(codec);
   return info;
 }
 

@@ -24,6 +24,7 @@ Reader ReaderOf(const google::protobuf::RepeatedField<int>& accepted_codecs, int
   for (const int codec : accepted_codecs) {  // unknown codecs are ignored: this broker never sends them
     if (codec == v1::CODEC_LZ4) reader.codecs.Add(partition::Codec::kLz4);
     if (codec == v1::CODEC_ZSTD) reader.codecs.Add(partition::Codec::kZstd);
+    if (codec == v1::CODEC_KAFKA) reader.codecs.Add(partition::Codec::kKafka);
   }
   if (receive_bytes_max > 0) reader.receive_bytes_max = std::max(static_cast<size_t>(receive_bytes_max), limits::kReceivableBytesMin);
   return reader;
@@ -67,6 +68,13 @@ size_t FetchBudget::BytesFor(const Cursor& cursor) const {
 Result<bool> FetchBudget::Take(const partition::FetchedBatch& batch, Cursor* cursor) {
   const size_t bytes = reader_.codecs.Has(batch.header.codec) ? batch.records.size() : batch.header.uncompressed_bytes;
   if (bytes <= BytesFor(*cursor)) return TakeWhole(batch, cursor);
+  // A part would be uncompressed, and Kafka's consumers take a batch beyond their limit.
+  const bool is_kafka_batch = batch.header.codec == partition::Codec::kKafka && reader_.codecs.Has(batch.header.codec);
+  if (is_kafka_batch && bytes + kBatchFrameBytes <= receivable_) {
+    const bool fits_response = bytes <= std::min(bytes_left_, Without(receivable_left_, kBatchFrameBytes));
+    if (begun_ && !(fits_response && cursor->fetched->batches.empty())) return false;
+    return TakeWhole(batch, cursor);
+  }
   const bool fits_alone = bytes <= std::min(cursor->alone, Without(receivable_, kBatchFrameBytes));
   if (begun_ && (fits_alone || BytesFor(*cursor) == 0)) return false;
   return TakePart(batch, cursor);
@@ -78,6 +86,9 @@ Result<bool> FetchBudget::TakeWhole(const partition::FetchedBatch& batch, Cursor
     FLOTILLA_RETURN_IF_ERROR(tools_.take_memory(batch.header.uncompressed_bytes));
     cursor->refused = partition::DecompressBatch(&taken);
     if (!cursor->refused.ok()) return false;
+    if (batch.header.codec == partition::Codec::kKafka && reader_.codecs.Has(partition::Codec::kLz4)) {
+      partition::CompressFetchedBatch(partition::Codec::kLz4, &taken);
+    }
   }
   Put(std::move(taken), cursor);
   return true;

@@ -3,8 +3,9 @@
 //   FetchBudget budget(reader, {.bytes = max_bytes, .alone = max_bytes, .frame = FrameBytes(answer)}, tools);
 //   for (broker::FetchedPartition& fetched : answer.partitions) budget.Fill(max_bytes, &fetched);
 //
-// Batches are added as stored while they fit. A batch in a codec that the consumer does not accept is decompressed. A batch too large for
-// any response is split (partition/fetch_parts.h); the first part in a response has at least one record.
+// Batches are added as stored while they fit. A batch in a codec that the consumer does not accept is decompressed; a Kafka batch
+// then becomes LZ4 if the consumer accepts that. A batch too large for any response is split (partition/fetch_parts.h); the first part in a
+// response has at least one record.
 //
 // Any thread but the broker's, because decompression is slow.
 #pragma once

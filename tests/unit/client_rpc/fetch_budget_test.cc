@@ -262,6 +262,27 @@ TEST_F(FetchBudgetTest, DecompressesForAConsumerWithoutTheCodec) {
   }
 }
 
+// The budget does not open a batch that the reader accepts.
+partition::FetchedBatch KafkaBatch(uint64_t base_offset) {
+  partition::FetchedBatch batch = Batch(base_offset, 10, 100);
+  batch.header.codec = Codec::kKafka;
+  batch.header.uncompressed_bytes = 50'000;
+  return batch;
+}
+
+TEST_F(FetchBudgetTest, AKafkaBatchIsNotSplitForAReaderThatAcceptsIt) {
+  reader_.codecs.Add(Codec::kKafka);
+  EXPECT_EQ(Fetch(Fetched({KafkaBatch(0), KafkaBatch(10)}), 1).fetched.next_offset, Offset{10});
+
+  const size_t bytes = KafkaBatch(0).records.size();
+  FetchBudget budget(reader_, {.bytes = 3 * bytes - 1, .alone = 3 * bytes - 1, .frame = 1000}, Tools());
+  for (const uint64_t next_offset : {10U, 10U, 0U}) {
+    broker::FetchedPartition fetched = Fetched({KafkaBatch(0), KafkaBatch(10)});
+    EXPECT_TRUE(budget.Fill(bytes / 2, &fetched)->refused.ok());
+    EXPECT_EQ(fetched.next_offset, Offset{next_offset});
+  }
+}
+
 TEST_F(FetchBudgetTest, ADamagedBatchEndsTheAnswerBeforeIt) {
   for (const size_t bytes : {10UL, 5 * kMiB}) {  // whole, and to be cut
     partition::FetchedBatch damaged = Batch(6, 5, bytes, Codec::kLz4);

@@ -109,6 +109,108 @@ TEST(KafkaRecordsTest, EveryCodecIsRecompressedWithLz4WithinTheBudget) {
   }
 }
 
+constexpr ProduceOptions kStoring = {.api_version = 7, .nodes_store_kafka_batches = true};
+
+// The second record has the offset delta 1 and a header.
+std::string TwoRecords() { return LargeRecord() + Hex("12 00 02 02 01 00 02 026800"); }
+
+std::string BatchOfTwo(Compression compression, const std::string& bytes) {
+  return KafkaBatch(bytes, {.attributes = static_cast<uint16_t>(compression),
+                            .last_offset_delta = 1,
+                            .base_timestamp = 8,
+                            .max_timestamp = 9,
+                            .producer_id = 5,
+                            .producer_epoch = 0,
+                            .base_sequence = 0,
+                            .records_count = 2});
+}
+
+client::BatchView StoredAt(int64_t base_offset, const ProducedBatch& batch) {
+  return {.base_offset = base_offset,
+          .leader_epoch = 3,
+          .append_timestamp_ms = 77,
+          .record_count = batch.record_count,
+          .codec = batch.codec,
+          .uncompressed_bytes = static_cast<size_t>(batch.uncompressed_bytes),
+          .records = batch.content.view()};
+}
+
+TEST(KafkaRecordsTest, EveryCodecIsStoredAndFetchedAsItWasSent) {
+  const auto plain = std::get<ProducedBatch>(Transcode(BatchOfTwo(Compression::kNone, TwoRecords()), kStoring));
+  EXPECT_EQ(plain.codec, client::Codec::kNone);
+  const std::vector<client::BatchView> stored_plain = {StoredAt(10, plain)};
+  for (const auto& [compression, bytes] : InEveryCodec(TwoRecords())) {
+    SCOPED_TRACE(static_cast<int>(compression));
+    const std::string batch = BatchOfTwo(compression, bytes);
+    const auto produced = std::get<ProducedBatch>(Transcode(batch, kStoring));
+    ASSERT_EQ(produced.codec, client::Codec::kKafka);
+    EXPECT_EQ(produced.content.view(), batch);
+    std::vector<client::BatchView> stored = {StoredAt(10, produced)};
+    EXPECT_EQ(kafka_batch::ToRecordSet(batch, stored[0].uncompressed_bytes)->view(), plain.content.view());
+    EXPECT_FALSE(kafka_batch::ToRecordSet(batch, stored[0].uncompressed_bytes - 1).ok());
+    EXPECT_FALSE(kafka_batch::ToRecordSet(batch, stored[0].uncompressed_bytes + 1).ok());
+
+    FetchOptions options = {.fetch_offset = 11, .end_offset = 12, .stored_compression_max = compression};
+    BatchHeader header = {.base_offset = 10,
+                          .partition_leader_epoch = 3,
+                          .attributes = static_cast<uint16_t>(compression),
+                          .last_offset_delta = 1,
+                          .base_timestamp = 8,
+                          .max_timestamp = 9,
+                          .records_count = 2};
+    EXPECT_EQ(TranscodeFetched(stored, options)->records.view(), KafkaBatch(bytes, header));
+    EXPECT_EQ(TranscodeFetched(stored, options)->next_offset, 12);
+
+    options.stored_compression_max = static_cast<Compression>(static_cast<int>(compression) - 1);
+    EXPECT_EQ(TranscodeFetched(stored, options)->records, TranscodeFetched(stored_plain, options)->records) << "a client without the codec";
+
+    options.stored_compression_max = Compression::kZstd;
+    stored[0].append_time = true;
+    header.attributes |= BatchHeader::kLogAppendTime;
+    header.max_timestamp = 77;
+    EXPECT_EQ(TranscodeFetched(stored, options)->records.view(), KafkaBatch(bytes, header));
+  }
+}
+
+TEST(KafkaRecordsTest, AStoredBatchIsFetchedWholeOrNotAtAll) {
+  const auto produced = std::get<ProducedBatch>(Transcode(BatchOfTwo(Compression::kGzip, Gzip(TwoRecords())), kStoring));
+  const std::vector<client::BatchView> stored = {StoredAt(0, produced), StoredAt(2, produced)};
+  const auto next_offset = [&stored](size_t bytes_max, bool at_least_one) {
+    return TranscodeFetched(
+               stored,
+               {.end_offset = 4, .bytes_max = bytes_max, .at_least_one = at_least_one, .stored_compression_max = Compression::kZstd})
+        ->next_offset;
+  };
+  const size_t size = produced.content.size();
+  EXPECT_EQ(next_offset(size - 1, false), 0);
+  EXPECT_EQ(next_offset(size - 1, true), 2);
+  EXPECT_EQ(next_offset(2 * size - 1, true), 2);
+  EXPECT_EQ(next_offset(2 * size, false), 4);
+}
+
+TEST(KafkaRecordsTest, ABatchThatSomeConsumerWouldMisreadIsRecompressed) {
+  const std::string zstd = InEveryCodec(TwoRecords()).back().second;
+  const std::vector<std::pair<Compression, std::string>> cases = {
+      {Compression::kGzip, Gzip(LargeRecord() + LargeRecord())},                  // the offset delta 0 twice
+      {Compression::kGzip, Gzip(LargeRecord() + Hex("0e 00 00 8200 01 00 00"))},  // an overlong varint
+      {Compression::kZstd, zstd + Hex("502a4d18 00000000")},                      // a skippable frame follows
+  };
+  for (size_t i = 0; i < cases.size(); ++i) {
+    const std::string batch = BatchOfTwo(cases[i].first, cases[i].second);
+    const auto produced = std::get<ProducedBatch>(Transcode(batch, kStoring));
+    EXPECT_EQ(produced.codec, client::Codec::kLz4) << i;
+    EXPECT_FALSE(kafka_batch::ToRecordSet(batch, static_cast<size_t>(produced.uncompressed_bytes)).ok()) << i;
+  }
+}
+
+TEST(KafkaRecordsTest, FramesThatTheJavaClientCannotReadAreNotPortable) {
+  EXPECT_TRUE(kafka_batch::HasPortableFraming(Compression::kLz4, Hex("04224d18 60")));
+  EXPECT_FALSE(kafka_batch::HasPortableFraming(Compression::kLz4, Hex("04224d18 40"))) << "linked blocks";
+  EXPECT_FALSE(kafka_batch::HasPortableFraming(Compression::kLz4, Hex("04224d18 61"))) << "a dictionary";
+  EXPECT_TRUE(kafka_batch::HasPortableFraming(Compression::kZstd, Hex("28b52ffd 00 88 010000")));
+  EXPECT_FALSE(kafka_batch::HasPortableFraming(Compression::kZstd, Hex("28b52ffd 00 90 010000"))) << "a window of 256 MiB";
+}
+
 TEST(KafkaRecordsTest, ATransactionalRequestTakesOnlyTransactionalBatches) {
   const std::string record = Hex("0c 00 00 00 01 01 00");
   const std::string transactional = KafkaBatch(record, {.attributes = BatchHeader::kTransactional, .records_count = 1});

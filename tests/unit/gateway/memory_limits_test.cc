@@ -8,7 +8,6 @@
 
 #include "client/gateway/kafka/data_handlers.h"
 #include "client/gateway/kafka/limits.h"
-#include "client/gateway/kafka/wire/compression.h"
 #include "client/gateway/kafka/wire/record_formats.h"
 #include "client/gateway/schemas/schema_service.h"
 

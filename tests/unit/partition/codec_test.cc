@@ -87,7 +87,7 @@ TEST(CodecSetTest, NoneIsAlwaysAccepted) {
 
 TEST(CodecTest, ANumberThatIsNoCodecIsNamed) {
   EXPECT_EQ(*CodecOf(2), Codec::kLz4);
-  for (uint32_t number : {0u, 4u, 77u}) {
+  for (uint32_t number : {0u, 5u, 77u}) {
     const Status status = CodecOf(number).status();
     EXPECT_EQ(RefusalOf(status), Refusal::kUnknownCodec);
     EXPECT_THAT(status.message(), HasSubstr("codec " + std::to_string(number) + " is not known here"));

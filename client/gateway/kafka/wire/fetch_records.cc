@@ -6,12 +6,22 @@
 
 #include "client/cpp/compression.h"
 #include "client/cpp/wire_walk.h"
-#include "client/gateway/kafka/wire/compression.h"
 #include "client/gateway/kafka/wire/limits.h"
 #include "client/gateway/kafka/wire/record_formats.h"
 
 namespace flotilla::gateway::wire {
 namespace {
+
+uint16_t AttributesOf(const client::BatchView& batch) { return batch.append_time ? BatchHeader::kLogAppendTime : uint16_t{0}; }
+
+bool IsReturnedAsStored(const client::BatchView& batch, const FetchOptions& options) {
+  if (batch.codec != client::Codec::kKafka) return false;
+  Reader reader(batch.records);
+  const Compression compression = ReadBatchHeader(reader).compression();
+  const int64_t end_offset = batch.base_offset + batch.record_count;
+  return reader.ok() && compression <= options.stored_compression_max && options.fetch_offset < end_offset &&
+         end_offset <= options.end_offset;
+}
 
 // Writes records with ascending offsets as Kafka batches.
 class KafkaBatchWriter {
@@ -28,9 +38,7 @@ class KafkaBatchWriter {
     if (header_.records_count > 0 && (term != term_ || !CanJoin(offset, record, attributes))) CloseBatch();
     if (header_.records_count == 0) OpenBatch(offset, record, attributes, term);
     const auto offset_delta = static_cast<int32_t>(offset - header_.base_offset);
-    const bool unlimited = options_.at_least_one && next_offset_ == options_.fetch_offset;
-    const size_t size_max = unlimited ? SIZE_MAX : options_.bytes_max - std::min(options_.bytes_max, saved_bytes_);
-    full_ = !AppendKafkaRecord(record, header_.base_timestamp, offset_delta, size_max, out_);
+    full_ = !AppendKafkaRecord(record, header_.base_timestamp, offset_delta, SizeMax(), out_);
     if (full_) {
       if (header_.records_count == 0) out_.SetEnd(out_.data() + batch_start_);
       return;
@@ -42,12 +50,39 @@ class KafkaBatchWriter {
     term_ = term;
   }
 
+  // Only the header changes.
+  void AddStored(const client::BatchView& batch) {
+    if (header_.records_count > 0) CloseBatch();
+    full_ = out_.size() + batch.records.size() > SizeMax();
+    if (full_) return;
+    Reader reader(batch.records);
+    const BatchHeader produced = ReadBatchHeader(reader);
+    const auto attributes = static_cast<uint16_t>(static_cast<int>(produced.compression()) | AttributesOf(batch));
+    char* start = out_.Reserve(batch.records.size());
+    out_.SetEnd(PutRaw(start, batch.records));
+    WriteBatchHeader({.base_offset = batch.base_offset,
+                      .partition_leader_epoch = ToLeaderEpoch(batch.leader_epoch),
+                      .attributes = attributes,
+                      .last_offset_delta = batch.record_count - 1,
+                      .base_timestamp = produced.base_timestamp,
+                      .max_timestamp = batch.append_time ? batch.append_timestamp_ms : produced.max_timestamp,
+                      .records_count = batch.record_count},
+                     start, batch.records.size());
+    next_offset_ = batch.base_offset + batch.record_count;
+    term_ = batch.leader_epoch;
+  }
+
   FetchedRecords Finish() {
     if (header_.records_count > 0) CloseBatch();
     return {.records = out_.size() == 0 ? Bytes() : out_.Finish(), .next_offset = next_offset_, .term = term_};
   }
 
  private:
+  size_t SizeMax() const {
+    const bool unlimited = options_.at_least_one && next_offset_ == options_.fetch_offset;
+    return unlimited ? SIZE_MAX : options_.bytes_max - std::min(options_.bytes_max, saved_bytes_);
+  }
+
   bool CanJoin(int64_t offset, const ParsedRecord& record, uint16_t attributes) const {
     if (attributes != header_.attributes) return false;
     // With log append time, consumers give every record the batch's max timestamp.
@@ -97,7 +132,7 @@ Status MalformedBatch(const client::BatchView& batch) {
 }
 
 Status AddRecordSet(std::string_view record_set, const client::BatchView& batch, int64_t end_offset, KafkaBatchWriter& writer) {
-  const uint16_t attributes = batch.append_time ? BatchHeader::kLogAppendTime : uint16_t{0};
+  const uint16_t attributes = AttributesOf(batch);
   ParsedRecord record;
   client::WireWalk walk(record_set);
   for (int64_t offset = batch.base_offset; offset < end_offset && !writer.full() && walk.Next(); ++offset) {
@@ -113,6 +148,10 @@ Status AddRecordSet(std::string_view record_set, const client::BatchView& batch,
 Status AddFetchedBatch(const client::BatchView& batch, int64_t end_offset, KafkaBatchWriter& writer) {
   if (batch.codec == client::Codec::kNone) return AddRecordSet(batch.records, batch, end_offset, writer);
   if (batch.uncompressed_bytes > kBatchBytesMax) return MalformedBatch(batch);
+  if (batch.codec == client::Codec::kKafka) {
+    const Result<Bytes> converted = kafka_batch::ToRecordSet(batch.records, batch.uncompressed_bytes);
+    return converted.ok() ? AddRecordSet(converted->view(), batch, end_offset, writer) : MalformedBatch(batch);
+  }
   auto record_set = client::Decompress(batch.codec, batch.records, batch.uncompressed_bytes);
   if (!record_set.ok()) return MalformedBatch(batch);
   return AddRecordSet(record_set->view(), batch, end_offset, writer);
@@ -132,28 +171,34 @@ FetchedRecords EmptyBatchBefore(int64_t end_offset) {
   return {.records = Bytes(std::move(batch)), .next_offset = end_offset};
 }
 
-// An estimate that saves growing the buffer. A record is rarely larger in Kafka's format.
-size_t ExpectedKafkaBytes(std::span<const client::BatchView> batches) {
-  size_t bytes = BatchHeader::kBytes;
-  for (const client::BatchView& batch : batches) bytes += std::max(batch.records.size(), batch.uncompressed_bytes);
-  return std::min(bytes + bytes / 16, kBatchBytesMax);
-}
-
 }  // namespace
 
 Result<FetchedRecords> TranscodeFetched(std::span<const client::BatchView> batches, const FetchOptions& options) {
   if (options.fetch_offset < 0) {
     return Status(Reason::kInvalidArgument, "fetch offset " + std::to_string(options.fetch_offset) + " is negative");
   }
-  KafkaBatchWriter writer(options, ExpectedKafkaBytes(batches));
+  KafkaBatchWriter writer(options, ExpectedKafkaBytes(batches, options));
   for (const client::BatchView& batch : batches) {
     if (writer.full()) break;
+    if (IsReturnedAsStored(batch, options)) {
+      writer.AddStored(batch);
+      continue;
+    }
     FLOTILLA_RETURN_IF_ERROR(AddFetchedBatch(batch, options.end_offset, writer));
   }
   const bool is_gap = !writer.full() && writer.next_offset() == options.fetch_offset && options.fetch_offset < options.end_offset;
   if (is_gap && options.may_be_aborted) AddMarker(options.end_offset - 1, writer);
   else if (is_gap && (options.at_least_one || options.bytes_max >= BatchHeader::kBytes)) return EmptyBatchBefore(options.end_offset);
   return writer.Finish();
+}
+
+// A record is rarely larger in Kafka's format.
+size_t ExpectedKafkaBytes(std::span<const client::BatchView> batches, const FetchOptions& options) {
+  size_t bytes = BatchHeader::kBytes;
+  for (const client::BatchView& batch : batches) {
+    bytes += IsReturnedAsStored(batch, options) ? batch.records.size() : std::max(batch.records.size(), batch.uncompressed_bytes);
+  }
+  return std::min(bytes + bytes / 16, kBatchBytesMax);
 }
 
 }  // namespace flotilla::gateway::wire

@@ -9,6 +9,7 @@
 #include "client/cpp/record_cursor.h"
 #include "storage/base/bytes.h"
 #include "storage/base/status.h"
+#include "storage/kafka/compression.h"
 
 namespace flotilla::gateway::wire {
 
@@ -25,6 +26,8 @@ struct FetchOptions {
   bool compress_lz4 = false;
   // The range may be empty because its records were aborted.
   bool may_be_aborted = false;
+  // A stored Kafka batch is returned as it is if its compression is at most this one. It may begin before `fetch_offset`.
+  kafka_batch::Compression stored_compression_max = kafka_batch::Compression::kNone;
 };
 
 struct FetchedRecords {
@@ -40,5 +43,7 @@ struct FetchedRecords {
 // `batches` are in offset order and may have any codec; a batch is decompressed only when it is reached. Their CRCs are verified by
 // client::ParseFetchedPartition, not here. CORRUPT_MESSAGE: a batch is malformed. INVALID_ARGUMENT: fetch_offset is negative.
 Result<FetchedRecords> TranscodeFetched(std::span<const client::BatchView> batches, const FetchOptions& options);
+// About the size of that result before compression, which is a measure of the work.
+size_t ExpectedKafkaBytes(std::span<const client::BatchView> batches, const FetchOptions& options);
 
 }  // namespace flotilla::gateway::wire

@@ -4,6 +4,8 @@
 #include <cstddef>
 #include <cstdint>
 
+#include "storage/kafka/limits.h"
+
 namespace flotilla::gateway::wire {
 
 // Kafka's limit, also in flexible versions.
@@ -15,10 +17,9 @@ inline constexpr size_t kElementsMax = 200'000;
 // An encoded frame references a bytes field of at least this size. Copying a smaller field is cheaper than writing one more buffer.
 inline constexpr size_t kSharedBytesMin = 2048;
 
-// The nodes' limits for one batch and one record (flotilla/v1/records.proto).
-inline constexpr size_t kBatchBytesMax = size_t{32} << 20;
-inline constexpr int32_t kBatchRecordsMax = 1 << 20;
-inline constexpr int32_t kRecordHeadersMax = 1000;
+using kafka_batch::kBatchBytesMax;
+using kafka_batch::kBatchRecordsMax;
+using kafka_batch::kRecordHeadersMax;
 
 // Decompressed bytes of all batches in one Produce request. A limit per batch alone would be multiplied by the number of partitions.
 inline constexpr size_t kRequestDecompressedBytesMax = size_t{64} << 20;

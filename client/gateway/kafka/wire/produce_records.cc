@@ -67,7 +67,7 @@ std::optional<BatchError> CheckCompression(Compression compression, int16_t api_
 }
 
 std::optional<BatchError> CheckRecord(const ParsedRecord& record) {
-  if (record.timestamp_ms < kNoTimestamp) {
+  if (record.timestamp_ms < kafka_batch::kNoTimestamp) {
     return BatchError{.code = ErrorCode::kInvalidTimestamp, .message = "timestamp " + std::to_string(record.timestamp_ms) + " is negative"};
   }
   for (const ParsedRecord::Header& header : record.headers) {
@@ -98,17 +98,15 @@ std::optional<BatchError> TranscodeRecords(std::string_view records, const Batch
   return std::nullopt;
 }
 
-ProducedBatch MakeProducedBatch(const BatchHeader& header, Bytes record_set, bool compress) {
-  ProducedBatch batch = {.record_count = header.records_count, .content = std::move(record_set)};
+ProducedBatch MakeProducedBatch(const BatchHeader& header, client::Codec codec, Bytes content, size_t record_set_bytes) {
+  ProducedBatch batch = {.record_count = header.records_count,
+                         .codec = codec,
+                         .uncompressed_bytes = codec == client::Codec::kNone ? 0 : static_cast<int32_t>(record_set_bytes),
+                         .content = std::move(content)};
   if (header.producer_id >= 0) {
     batch.producer_id = header.producer_id;
     batch.producer_epoch = header.producer_epoch;
     batch.base_sequence = header.base_sequence;
-  }
-  if (Bytes frame = compress ? CompressLz4(batch.content.view()) : Bytes(); !frame.empty()) {
-    batch.codec = client::Codec::kLz4;
-    batch.uncompressed_bytes = static_cast<int32_t>(batch.content.size());
-    batch.content = std::move(frame);
   }
   batch.crc32c = crc32c::Value(batch.content.view());
   return batch;
@@ -118,27 +116,35 @@ ProducedBatch MakeProducedBatch(const BatchHeader& header, Bytes record_set, boo
 
 bool IsCompressedBatch(std::string_view records) {
   Reader reader(records);
-  return (ReadBatchHeader(reader).attributes & BatchHeader::kCompressionMask) != 0;
+  return ReadBatchHeader(reader).compression() != Compression::kNone;
 }
 
 ProduceResult TranscodeProduced(std::string_view records, const ProduceOptions& options, DecompressionBudget& budget) {
   Reader reader(records);
   const BatchHeader header = ReadBatchHeader(reader);
-  const auto compression = static_cast<Compression>(header.attributes & BatchHeader::kCompressionMask);
+  const Compression compression = header.compression();
   if (auto error = CheckFraming(records, header)) return *std::move(error);
   if (auto error = CheckBatchHeader(header, options.transactional)) return *std::move(error);
   if (auto error = CheckCompression(compression, options.api_version)) return *std::move(error);
 
   const bool compressed = compression != Compression::kNone;
-  const Result<Bytes> plain = compressed ? Decompress(compression, reader.rest(), budget) : Result<Bytes>(Bytes(nullptr, reader.rest()));
+  const Result<Bytes> plain =
+      compressed ? Decompress(compression, reader.rest(), budget.bytes_left) : Result<Bytes>(Bytes(nullptr, reader.rest()));
   if (!plain.ok()) {
     const bool too_large = plain.status().reason() == Reason::kLimitExceeded;
     return BatchError{.code = too_large ? ErrorCode::kMessageTooLarge : ErrorCode::kInvalidRecord,
                       .message = std::string(plain.status().message())};
   }
+  if (compressed && options.nodes_store_kafka_batches) {
+    const size_t bytes = kafka_batch::PortableRecordSetBytes(records, plain->view()).value_or(0);
+    if (records.size() < bytes) return MakeProducedBatch(header, client::Codec::kKafka, Bytes::Copy(records), bytes);
+  }
   OutputBuffer record_set;
   if (auto error = TranscodeRecords(plain->view(), header, record_set)) return *std::move(error);
-  return MakeProducedBatch(header, record_set.Finish(), compressed);
+  const size_t bytes = record_set.size();
+  Bytes frame = compressed ? CompressLz4(record_set.view()) : Bytes();
+  if (frame.empty()) return MakeProducedBatch(header, client::Codec::kNone, record_set.Finish(), bytes);
+  return MakeProducedBatch(header, client::Codec::kLz4, std::move(frame), bytes);
 }
 
 }  // namespace flotilla::gateway::wire

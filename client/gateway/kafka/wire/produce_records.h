@@ -8,8 +8,8 @@
 #include <variant>
 
 #include "client/cpp/compression.h"
-#include "client/gateway/kafka/wire/compression.h"
 #include "client/gateway/kafka/wire/error_code.h"
+#include "client/gateway/kafka/wire/limits.h"
 #include "storage/base/bytes.h"
 
 namespace flotilla::gateway::wire {
@@ -17,6 +17,12 @@ namespace flotilla::gateway::wire {
 struct ProduceOptions {
   int16_t api_version = 0;     // zstd needs v7
   bool transactional = false;  // the request has a transactional id
+  bool nodes_store_kafka_batches = false;
+};
+
+// All batches of one request share one budget.
+struct DecompressionBudget {
+  size_t bytes_left = kRequestDecompressedBytesMax;
 };
 
 // The parts of a flotilla.v1.RecordBatch.
@@ -27,10 +33,11 @@ struct ProducedBatch {
   int32_t base_sequence = -1;
 
   int32_t record_count = 0;
-  client::Codec codec = client::Codec::kNone;  // kLz4 if the batch arrived compressed and LZ4 makes it smaller
-  int32_t uncompressed_bytes = 0;              // 0 without a codec
-  Bytes content;                               // a serialized RecordSet, compressed by `codec`
-  uint32_t crc32c = 0;                         // of `content`
+  // A compressed batch has kKafka, or else kLz4, if that makes it smaller than its RecordSet.
+  client::Codec codec = client::Codec::kNone;
+  int32_t uncompressed_bytes = 0;  // 0 without a codec
+  Bytes content;                   // a serialized RecordSet, in `codec`
+  uint32_t crc32c = 0;             // of `content`
 };
 
 // For the partition's entry in the Produce response.

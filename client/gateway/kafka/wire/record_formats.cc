@@ -2,20 +2,15 @@
 
 #include "client/cpp/wire_walk.h"
 #include "client/gateway/kafka/wire/limits.h"
+#include "storage/base/compression.h"
 #include "storage/base/crc32c.h"
 
 namespace flotilla::gateway::wire {
 namespace {
 
+namespace fields = kafka_batch::fields;
+using kafka_batch::kNoTimestamp;
 using NullableView = std::optional<std::string_view>;
-
-// ---- Kafka's fields: a zigzag varint length, -1 for null, then the bytes
-
-NullableView ReadKafkaField(Reader& reader) {
-  const int64_t length = reader.SignedVarint();
-  if (length == -1) return std::nullopt;
-  return reader.Take(static_cast<uint64_t>(length));  // any other negative length is too large
-}
 
 uint64_t ZigZagSize(size_t size) { return ZigZag(static_cast<int64_t>(size)); }
 
@@ -26,70 +21,20 @@ char* PutKafkaField(char* out, const NullableView& field) {
   return PutRaw(PutVarint(out, ZigZagSize(field->size())), *field);
 }
 
-// ---- Flotilla's fields, by their numbers in flotilla/v1/records.proto
-
-constexpr uint32_t kSetRecords = 1;
-constexpr uint32_t kRecordKey = 1;
-constexpr uint32_t kRecordValue = 2;
-constexpr uint32_t kRecordHeaders = 3;
-constexpr uint32_t kRecordTimestamp = 4;
-constexpr uint32_t kRecordNoTimestamp = 5;
-constexpr uint32_t kHeaderKey = 1;
-constexpr uint32_t kHeaderValue = 2;
-constexpr uint32_t kHeaderValueIsNull = 3;
-
-size_t ProtoNumberSize(uint64_t number) { return 1 + VarintSize(number); }
-size_t ProtoBytesSize(size_t length) { return ProtoNumberSize(length) + length; }
-
-char* PutProtoNumber(char* out, uint32_t field, uint64_t number) { return PutVarint(PutVarint(out, field << 3), number); }
-char* PutProtoLength(char* out, uint32_t field, size_t length) { return PutVarint(PutVarint(out, field << 3 | 2), length); }
-char* PutProtoBytes(char* out, uint32_t field, std::string_view bytes) { return PutRaw(PutProtoLength(out, field, bytes.size()), bytes); }
-
-size_t FlotillaHeaderSize(const ParsedRecord::Header& header) {
-  const size_t key_size = header.key.empty() ? 0 : ProtoBytesSize(header.key.size());
-  if (!header.value) return key_size + ProtoNumberSize(1);
-  return key_size + (header.value->empty() ? 0 : ProtoBytesSize(header.value->size()));
-}
-
-char* PutFlotillaHeader(char* out, const ParsedRecord::Header& header) {
-  out = PutProtoLength(out, kRecordHeaders, FlotillaHeaderSize(header));
-  if (!header.key.empty()) out = PutProtoBytes(out, kHeaderKey, header.key);
-  if (!header.value) return PutProtoNumber(out, kHeaderValueIsNull, 1);
-  return header.value->empty() ? out : PutProtoBytes(out, kHeaderValue, *header.value);
-}
-
 bool ReadFlotillaHeader(std::string_view bytes, ParsedRecord::Header& header) {
   std::string_view value;
   bool is_null = false;
   client::WireWalk walk(bytes);
   while (walk.Next()) {
-    if (walk.field() == kHeaderKey && walk.is_bytes()) header.key = walk.bytes();
-    if (walk.field() == kHeaderValue && walk.is_bytes()) value = walk.bytes();
-    if (walk.field() == kHeaderValueIsNull && walk.is_number()) is_null = walk.number() != 0;
+    if (walk.field() == fields::kHeaderKey && walk.is_bytes()) header.key = walk.bytes();
+    if (walk.field() == fields::kHeaderValue && walk.is_bytes()) value = walk.bytes();
+    if (walk.field() == fields::kHeaderValueIsNull && walk.is_number()) is_null = walk.number() != 0;
   }
   if (!is_null) header.value = value;
   return walk.ok();
 }
 
 }  // namespace
-
-BatchHeader ReadBatchHeader(Reader& reader) {
-  BatchHeader header;
-  header.base_offset = reader.Int<int64_t>();
-  header.batch_length = reader.Int<int32_t>();
-  header.partition_leader_epoch = reader.Int<int32_t>();
-  reader.Take(sizeof BatchHeader::kMagic);
-  header.crc = reader.Int<uint32_t>();
-  header.attributes = reader.Int<uint16_t>();
-  header.last_offset_delta = reader.Int<int32_t>();
-  header.base_timestamp = reader.Int<int64_t>();
-  header.max_timestamp = reader.Int<int64_t>();
-  header.producer_id = reader.Int<int64_t>();
-  header.producer_epoch = reader.Int<int16_t>();
-  header.base_sequence = reader.Int<int32_t>();
-  header.records_count = reader.Int<int32_t>();
-  return header;
-}
 
 void WriteBatchHeader(const BatchHeader& header, char* batch, size_t size) {
   char* out = PutInt(batch, header.base_offset);
@@ -105,25 +50,6 @@ void WriteBatchHeader(const BatchHeader& header, char* batch, size_t size) {
   out = PutInt(out, header.base_sequence);
   PutInt(out, header.records_count);
   PutInt(crc, crc32c::Value({batch + BatchHeader::kCrcEnd, size - BatchHeader::kCrcEnd}));
-}
-
-bool ReadKafkaRecord(Reader& reader, int64_t base_timestamp, ParsedRecord& record) {
-  Reader fields(reader.Take(static_cast<uint64_t>(reader.SignedVarint())));
-  fields.Take(1);  // attributes, unused
-  // The sum wraps as it does in Java.
-  record.timestamp_ms = static_cast<int64_t>(static_cast<uint64_t>(base_timestamp) + static_cast<uint64_t>(fields.SignedVarint()));
-  fields.Varint();  // offset delta
-  record.key = ReadKafkaField(fields);
-  record.value = ReadKafkaField(fields);
-  const int64_t headers = fields.SignedVarint();
-  if (headers < 0 || headers > kRecordHeadersMax) return false;
-  record.headers.clear();
-  for (int64_t i = 0; i < headers && fields.ok(); ++i) {
-    const NullableView key = ReadKafkaField(fields);
-    if (!key) return false;
-    record.headers.push_back({.key = *key, .value = ReadKafkaField(fields)});
-  }
-  return fields.ok() && fields.rest().empty();
 }
 
 bool AppendKafkaRecord(const ParsedRecord& record, int64_t base_timestamp, int32_t offset_delta, size_t size_max, OutputBuffer& out) {
@@ -155,17 +81,17 @@ bool ReadFlotillaRecord(std::string_view bytes, int64_t append_timestamp_ms, Par
   bool no_timestamp = false;
   client::WireWalk walk(bytes);
   while (walk.Next()) {
-    if (walk.field() == kRecordKey && walk.is_bytes()) {
+    if (walk.field() == fields::kRecordKey && walk.is_bytes()) {
       record.key = walk.bytes();
-    } else if (walk.field() == kRecordValue && walk.is_bytes()) {
+    } else if (walk.field() == fields::kRecordValue && walk.is_bytes()) {
       record.value = walk.bytes();
-    } else if (walk.field() == kRecordHeaders && walk.is_bytes()) {
+    } else if (walk.field() == fields::kRecordHeaders && walk.is_bytes()) {
       if (record.headers.size() == size_t{kRecordHeadersMax}) return false;
       if (!ReadFlotillaHeader(walk.bytes(), record.headers.emplace_back())) return false;
-    } else if (walk.field() == kRecordTimestamp && walk.is_number()) {
+    } else if (walk.field() == fields::kRecordTimestamp && walk.is_number()) {
       if (walk.number() < 0) return false;
       record.timestamp_ms = walk.number();
-    } else if (walk.field() == kRecordNoTimestamp && walk.is_number()) {
+    } else if (walk.field() == fields::kRecordNoTimestamp && walk.is_number()) {
       no_timestamp = walk.number() != 0;
     }
   }
@@ -173,19 +99,9 @@ bool ReadFlotillaRecord(std::string_view bytes, int64_t append_timestamp_ms, Par
   return walk.ok();
 }
 
-void AppendFlotillaRecord(const ParsedRecord& record, OutputBuffer& out) {
-  const bool has_timestamp = record.timestamp_ms != kNoTimestamp;
-  const uint64_t timestamp_or_flag = has_timestamp ? static_cast<uint64_t>(record.timestamp_ms) : 1;
-  size_t length = ProtoNumberSize(timestamp_or_flag);
-  if (record.key) length += ProtoBytesSize(record.key->size());
-  if (record.value) length += ProtoBytesSize(record.value->size());
-  for (const ParsedRecord::Header& header : record.headers) length += ProtoBytesSize(FlotillaHeaderSize(header));
-
-  char* at = PutProtoLength(out.Reserve(ProtoBytesSize(length)), kSetRecords, length);
-  if (record.key) at = PutProtoBytes(at, kRecordKey, *record.key);
-  if (record.value) at = PutProtoBytes(at, kRecordValue, *record.value);
-  for (const ParsedRecord::Header& header : record.headers) at = PutFlotillaHeader(at, header);
-  out.SetEnd(PutProtoNumber(at, has_timestamp ? kRecordTimestamp : kRecordNoTimestamp, timestamp_or_flag));
+Bytes CompressLz4(std::string_view input) {
+  std::string frame = compression::CompressLz4(input, compression::Lz4Layout::kKafka);
+  return frame.size() < input.size() ? Bytes(std::move(frame)) : Bytes();
 }
 
 }  // namespace flotilla::gateway::wire

@@ -1,4 +1,4 @@
-#include "client/gateway/kafka/wire/compression.h"
+#include "storage/kafka/compression.h"
 
 #include <lz4frame.h>
 #include <snappy-c.h>
@@ -11,10 +11,10 @@
 #include <string>
 #include <utility>
 
-#include "client/gateway/kafka/wire/primitives.h"
-#include "storage/base/compression.h"
+#include "storage/kafka/limits.h"
+#include "storage/kafka/primitives.h"
 
-namespace flotilla::gateway::wire {
+namespace flotilla::kafka_batch {
 namespace {
 
 enum class Outcome { kComplete, kMalformed, kTooLarge };
@@ -133,11 +133,11 @@ Outcome DecompressInto(Compression compression, std::string_view input, size_t l
 
 }  // namespace
 
-Result<Bytes> Decompress(Compression compression, std::string_view input, DecompressionBudget& budget) {
-  const size_t limit = std::min(budget.bytes_left, kBatchBytesMax);
+Result<Bytes> Decompress(Compression compression, std::string_view input, size_t& bytes_left) {
+  const size_t limit = std::min(bytes_left, kBatchBytesMax);
   OutputBuffer out;
   const Outcome outcome = limit == 0 ? Outcome::kTooLarge : DecompressInto(compression, input, limit, out);
-  budget.bytes_left -= std::min(out.size(), limit);
+  bytes_left -= std::min(out.size(), limit);
   if (outcome == Outcome::kMalformed) return Status(Reason::kCorruptMessage, "the compressed records are malformed");
   if (outcome == Outcome::kTooLarge) {
     return Status(Reason::kLimitExceeded,
@@ -146,9 +146,21 @@ Result<Bytes> Decompress(Compression compression, std::string_view input, Decomp
   return out.Finish();
 }
 
-Bytes CompressLz4(std::string_view input) {
-  std::string frame = compression::CompressLz4(input, compression::Lz4Layout::kKafka);
-  return frame.size() < input.size() ? Bytes(std::move(frame)) : Bytes();
+bool HasPortableFraming(Compression compression, std::string_view input) {
+  Reader frame(input);
+  const auto magic = frame.Int<uint32_t>();
+  const auto flags = frame.Int<uint8_t>();
+  if (compression == Compression::kLz4) {
+    constexpr uint32_t kMagic = 0x04224d18;
+    constexpr uint8_t kIndependentBlocks = 0x20;
+    constexpr uint8_t kDictionary = 0x01;
+    return magic == kMagic && (flags & (kIndependentBlocks | kDictionary)) == kIndependentBlocks;
+  }
+  if (compression != Compression::kZstd) return true;
+  constexpr uint8_t kSingleSegment = 0x20;            // the window is the content
+  constexpr uint8_t kWindowDescriptorMax = 17U << 3;  // 128 MiB, the default limit of a streaming decoder
+  return ZSTD_findFrameCompressedSize(input.data(), input.size()) == input.size() &&
+         ((flags & kSingleSegment) != 0 || frame.Int<uint8_t>() <= kWindowDescriptorMax);
 }
 
-}  // namespace flotilla::gateway::wire
+}  // namespace flotilla::kafka_batch

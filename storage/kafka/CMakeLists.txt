@@ -1,0 +1,8 @@
+find_library(FLOTILLA_SNAPPY snappy REQUIRED) # libsnappy-dev
+find_library(FLOTILLA_ZLIB z REQUIRED)        # zlib1g-dev
+
+flotilla_library(
+  flotilla_kafka_batch
+  SOURCES compression.cc records.cc
+  PUBLIC flotilla_base
+  PRIVATE ${FLOTILLA_LZ4} ${FLOTILLA_SNAPPY} ${FLOTILLA_ZLIB} ${FLOTILLA_ZSTD})
