@@ -6,8 +6,8 @@
 
 #include "client/cpp/client.h"
 #include "client/gateway/http/origin.h"
-#include "client/gateway/kafka/topic_creation.h"
 #include "client/text/text.h"
+#include "client/text/topic_name.h"
 #include "deploy/service/values.h"
 
 namespace flotilla::gateway {
@@ -131,7 +131,7 @@ Result<std::string> ParseListenerName(std::string_view text) {
 }
 
 Result<std::string> ParseSchemasTopic(std::string_view text) {
-  if (!kafka::IsLegalTopicName(text)) return BadValue("write a topic name of letters, digits and . _ -");
+  if (!IsLegalTopicName(text)) return BadValue("write a topic name of letters, digits and . _ -");
   return std::string(text);
 }
 

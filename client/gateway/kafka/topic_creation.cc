@@ -9,7 +9,6 @@
 namespace flotilla::gateway::kafka {
 namespace {
 
-constexpr size_t kTopicNameLengthMax = 249;
 constexpr std::string_view kInvalidTopicName = "INVALID_TOPIC_NAME";
 
 client::Error CheckNewTopicName(const std::string& name) {
@@ -42,12 +41,6 @@ v1::CreateTopicRequest ToCreateTopicCall(const NewTopic& topic, const Settings& 
 }
 
 }  // namespace
-
-bool IsLegalTopicName(std::string_view name) {
-  constexpr std::string_view kLegalCharacters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-";
-  return !name.empty() && name.size() <= kTopicNameLengthMax && name != "." && name != ".." &&
-         name.find_first_not_of(kLegalCharacters) == std::string_view::npos;
-}
 
 Task<client::Result<v1::Topic>> CreateTopic(Context& context, NewTopic topic) {
   const client::Error refusal = CheckNewTopicName(topic.name);

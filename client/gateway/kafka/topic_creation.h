@@ -13,6 +13,7 @@
 
 #include "client/gateway/kafka/context.h"
 #include "client/gateway/kafka/errors.h"
+#include "client/text/topic_name.h"
 #include "flotilla/v1/metadata.pb.h"
 
 namespace flotilla::gateway::kafka {
@@ -26,9 +27,6 @@ struct NewTopic {
   std::map<std::string, std::string> settings;
   bool validate_only = false;
 };
-
-// Kafka's rule, which is also Flotilla's. A legal name is ASCII, and therefore fit for a protobuf string.
-bool IsLegalTopicName(std::string_view name);
 
 // Creates the topic as the client, with key_placement=free and transactions=true, and waits for its leaders. Replication factor 2 becomes
 // 3. Later answers of the metadata cache include the topic. `context` outlives the task.

@@ -5,13 +5,13 @@
 #include <ranges>
 
 #include "client/schemas/registry/api_call.h"
+#include "client/text/topic_name.h"
 #include "storage/base/text.h"
 
 namespace flotilla::schemas {
 namespace {
 
-// The nodes' limits.
-constexpr size_t kTopicNameBytesMax = 249;
+// The nodes' limit.
 constexpr size_t kGrantNameBytesMax = 256;
 
 // A JSON array with the items that `offset` and `limit` select.
@@ -214,11 +214,9 @@ bool Access::Allows(Right right, const std::string& subject) {
 }
 
 std::string_view TopicOfSubject(std::string_view subject) {
-  constexpr std::string_view kTopicCharacters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-";
   if (!subject.ends_with("-value") && !subject.ends_with("-key")) return {};
   const std::string_view topic = subject.substr(0, subject.rfind('-'));
-  const bool is_valid = topic.size() <= kTopicNameBytesMax && topic != "." && topic != "..";
-  return is_valid && topic.find_first_not_of(kTopicCharacters) == std::string_view::npos ? topic : std::string_view();
+  return IsLegalTopicName(topic) ? topic : std::string_view();
 }
 
 std::string PathOfSubject(std::string_view subject) {
