@@ -65,6 +65,16 @@ class SchemasTest(ConsoleScene):
         self.browser.click("Download")
         return self.downloaded(f"{self.topic}.{ending}").decode("utf-8-sig")
 
+    def test_the_link_of_a_record_opens_its_soft_deleted_version(self):
+        self.create_orders((1, "first"))
+        self.register(self.subject, {**ORDER, "fields": ORDER["fields"][:1]})
+        self.registry("DELETE", f"/subjects/{self.subject}/versions/1", None)
+        browser = self.open(f"topics/{self.topic}")
+        self.see_values(self.shown(1, "first"))
+        browser.click(f"{self.subject} v1")
+        browser.see('"note"')
+        browser.see("Schema id")
+
     def test_records_are_decoded_unless_raw_is_chosen(self):
         self.create_orders((LONG, "first"), (2, "x" * 300))
         browser = self.open(f"topics/{self.topic}?live=1")

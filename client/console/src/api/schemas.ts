@@ -39,8 +39,9 @@ export async function listVersions(subject: string, signal: AbortSignal): Promis
   return get(`subjects/${segmentOf(subject)}/versions`, signal);
 }
 
+/** Also a soft-deleted version, because records may still have it. */
 export async function getSchema(subject: string, version: string, signal: AbortSignal): Promise<Schema> {
-  return get(`subjects/${segmentOf(subject)}/versions/${segmentOf(version)}`, signal);
+  return get(`subjects/${segmentOf(subject)}/versions/${segmentOf(version)}?deleted=true`, signal);
 }
 
 /** The subject's own level, or else the global one. */
