@@ -1,6 +1,7 @@
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.nio.ByteBuffer;
+import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.HashMap;
@@ -11,19 +12,23 @@ import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.locks.LockSupport;
+import java.util.stream.IntStream;
 import java.util.stream.LongStream;
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
+import org.apache.kafka.common.Metric;
+import org.apache.kafka.common.MetricName;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
 
 /**
- * The load generator of compare.py for Kafka and the gateway. Its commands are those of go/nats_load/main.go, and `create` also takes
- * durable=0|1. A failed command prints "error" and the reason, and the JVM stays warm for the next one.
+ * The load generator of compare.py for Kafka and the gateway. Its commands are those of go/nats_load/main.go. `create` also takes
+ * durable=0|1, and `leader` prints the node id of partition 0's leader. `run` also prints the longest latency, and after a read back its
+ * seconds and the bytes fetched per byte produced. A failed command prints "error" and the reason, and the JVM stays warm for the next one.
  */
 public class KafkaLoad {
   // A broker handles one request of a connection at a time, so many unbatched records in flight need many producers.
@@ -32,6 +37,26 @@ public class KafkaLoad {
   static final long SLEEP_MIN_NS = 60_000;
   static final Duration POLL_TIMEOUT = Duration.ofMillis(100);
   static final Duration RECEIVE_TIMEOUT = Duration.ofSeconds(20);
+
+  static final List<String> CODECS = List.of("none", "gzip", "snappy", "lz4", "zstd");
+  // More than a batch holds, so that no codec finds a record twice.
+  static final int JSON_VALUES = 2048;
+
+  /** Events that compress to about a sixth with zstd. */
+  static byte[] jsonValue(Random random, int size) {
+    var words = List.of("created", "paid", "shipped", "returned", "europe", "asia", "mobile", "desktop");
+    var text = new StringBuilder("{");
+    for (int field = 0; text.length() < size; field++) {
+      text.append("\"field_%d\":{\"id\":%d,\"state\":\"%s\",\"source\":\"%s\"},".formatted(field, random.nextInt(100_000),
+          words.get(random.nextInt(words.size())), words.get(random.nextInt(words.size()))));
+    }
+    return text.substring(0, size).getBytes(StandardCharsets.UTF_8);
+  }
+
+  static double clientTotal(Map<MetricName, ? extends Metric> metrics, String group, String name) {
+    return metrics.values().stream().filter(metric -> metric.metricName().group().equals(group) && metric.metricName().name().equals(name))
+        .mapToDouble(metric -> (double) metric.metricValue()).sum();
+  }
 
   record Arguments(Map<String, String> values) {
     static Arguments parse(String[] words) {
@@ -62,7 +87,7 @@ public class KafkaLoad {
   /** One run of a workload. */
   static class Run implements AutoCloseable {
     final Arguments arguments;
-    final byte[] value;
+    final List<byte[]> values = new ArrayList<>();
     final List<KafkaProducer<byte[], byte[]>> producers = new ArrayList<>();
     // Has a producer once for each further record that it may have in flight.
     final BlockingQueue<KafkaProducer<byte[], byte[]>> slots = new LinkedBlockingQueue<>();
@@ -72,8 +97,14 @@ public class KafkaLoad {
 
     Run(Arguments arguments) {
       this.arguments = arguments;
-      this.value = new byte[arguments.number("record_bytes")];
-      new Random(1).nextBytes(value);
+      var random = new Random(1);
+      int size = arguments.number("record_bytes");
+      if (arguments.number("codec") == 0) {
+        values.add(new byte[size]);
+        random.nextBytes(values.get(0));
+      } else {
+        while (values.size() < JSON_VALUES) values.add(jsonValue(random, size));
+      }
     }
 
     /** Returns when every producer has written to every partition, so that connecting is not measured. */
@@ -81,7 +112,7 @@ public class KafkaLoad {
       var config = arguments.clientConfig();
       config.putAll(Map.of("acks", "all", "enable.idempotence", arguments.number("idempotent") == 1,
           "linger.ms", arguments.number("linger_ms"), "batch.size", arguments.number("batch_bytes"),
-          "buffer.memory", arguments.number("buffer_bytes")));
+          "buffer.memory", arguments.number("buffer_bytes"), "compression.type", CODECS.get(arguments.number("codec"))));
       // Further requests would only queue at the broker, which doubles the p99.
       if (arguments.number("end_to_end") == 1) config.put("max.in.flight.requests.per.connection", 1);
       int inFlight = arguments.number("in_flight");
@@ -91,7 +122,7 @@ public class KafkaLoad {
       for (int i = 0; i < inFlight; i++) slots.add(producers.get(i % producers.size()));
       for (var producer : producers) {
         for (int partition = 0; partition < arguments.number("partitions"); partition++) {
-          producer.send(new ProducerRecord<>(arguments.topic(), partition, null, value), (metadata, error) -> noteFailure(error));
+          producer.send(new ProducerRecord<>(arguments.topic(), partition, null, values.get(0)), (metadata, error) -> noteFailure(error));
         }
       }
       flush();
@@ -122,6 +153,7 @@ public class KafkaLoad {
         long dueNs = rate > 0 ? startNs + sent * 1_000_000_000 / rate : System.nanoTime();
         if (records > 0 ? sent == records : dueNs - startNs >= durationNs) break;
         while (rate > 0 && dueNs - System.nanoTime() > SLEEP_MIN_NS) LockSupport.parkNanos(dueNs - System.nanoTime());
+        byte[] value = values.get((int) (sent % values.size()));
         ByteBuffer.wrap(value).putLong(dueNs);
         producer.send(new ProducerRecord<>(topic, value), (metadata, error) -> {
           noteFailure(error);
@@ -163,12 +195,38 @@ public class KafkaLoad {
       return latenciesNs.build();
     }
 
+    /** A consumer at the end of all partitions. */
+    KafkaConsumer<byte[], byte[]> openReader() {
+      var config = arguments.clientConfig();
+      config.put("max.poll.records", 10_000);
+      var consumer = new KafkaConsumer<>(config, new ByteArrayDeserializer(), new ByteArrayDeserializer());
+      var partitions = IntStream.range(0, arguments.number("partitions")).mapToObj(number -> new TopicPartition(arguments.topic(), number));
+      consumer.assign(partitions.toList());
+      consumer.endOffsets(consumer.assignment()).forEach(consumer::seek);
+      return consumer;
+    }
+
+    /** Returns the seconds, and the bytes fetched per byte produced. */
+    String readBack(KafkaConsumer<byte[], byte[]> consumer, long count) {
+      long startNs = System.nanoTime();
+      for (long received = 0; received < count; received += consumer.poll(POLL_TIMEOUT).count()) {
+        if (System.nanoTime() - startNs > RECEIVE_TIMEOUT.toNanos()) throw new IllegalStateException("read " + received + " of " + count);
+      }
+      double seconds = (System.nanoTime() - startNs) / 1e9;
+      double fetched = clientTotal(consumer.metrics(), "consumer-metrics", "incoming-byte-total");
+      return seconds + " " + fetched / clientTotal(producers.get(0).metrics(), "producer-metrics", "outgoing-byte-total");
+    }
+
     String measure() throws Exception {
       connect();
       var consumer = arguments.number("end_to_end") == 1 ? startConsumer() : null;
-      double seconds = produce();
-      long[] sorted = (consumer == null ? ackLatenciesNs.build() : consumer.get()).sorted().toArray();
-      return sorted.length + " " + seconds + " " + sorted[sorted.length / 2] / 1e6 + " " + sorted[(int) (sorted.length * 0.99)] / 1e6;
+      try (var reader = arguments.number("read_back") == 1 ? openReader() : null) {
+        double seconds = produce();
+        long[] sorted = (consumer == null ? ackLatenciesNs.build() : consumer.get()).sorted().toArray();
+        var figures = new StringBuilder(sorted.length + " " + seconds);
+        for (double share : List.of(0.5, 0.99, 1.0)) figures.append(" " + sorted[(int) (share * (sorted.length - 1))] / 1e6);
+        return reader == null ? figures.toString() : figures + " " + readBack(reader, sorted.length);
+      }
     }
 
     @Override
@@ -189,6 +247,10 @@ public class KafkaLoad {
           Map<String, String> config = arguments.number("durable") == 1 ? Map.of("flush.messages", "1") : Map.of();
           var topic = new NewTopic(arguments.topic(), arguments.number("partitions"), (short) 3).configs(config);
           admin.createTopics(List.of(topic)).all().get();
+        }
+        case "leader" -> {
+          var topic = admin.describeTopics(List.of(arguments.topic())).allTopicNames().get().get(arguments.topic());
+          return topic.partitions().get(0).leader().idString();
         }
         case "delete" -> admin.deleteTopics(List.of(arguments.topic())).all().get();
         default -> throw new IllegalArgumentException("unknown command " + command);

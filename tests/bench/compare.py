@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Flotilla beside Kafka and NATS JetStream: the same workloads on three nodes of each, in alternating rounds of one run.
 
-    tests/bench/compare.py --chart tests/bench/comparison.svg               # about 14 minutes
+    tests/bench/compare.py --chart tests/bench/comparison.svg               # about 30 minutes
     tests/bench/compare.py --only single,steady --systems flotilla,nats --rounds 1
     tests/bench/compare.py --from-json build/release/comparison.json        # the table and the chart of an earlier run
 
@@ -35,7 +35,8 @@ def parse_options() -> argparse.Namespace:
     add("--systems", type=some_of("system", plan.SYSTEMS), default=list(plan.SYSTEMS), help=f"some of {','.join(plan.SYSTEMS)}")
     add("--rounds", type=positive, default=3, help="default: %(default)s")
     add("--seconds", type=at_least(0.1), default=3, help="of each measurement; default: %(default)s")
-    add("--warm-up", type=at_least(0), default=90, metavar="SECONDS", help="of load for the JVMs; default: %(default)s")
+    add("--warm-up", type=at_least(0), default=600, metavar="SECONDS",
+        help="the longest load for the JVMs; it ends when their figures stop rising; default: %(default)s")
     add("--sustained-gb", type=at_least(0.01), default=6, metavar="GB", help="of records in the row sustained; default: %(default)s")
     add("--sustained-rounds", type=positive, default=1, metavar="ROUNDS", help="of the row sustained; default: %(default)s")
     add("--build", type=path, default=ROOT / "build/release", metavar="DIR")
@@ -61,7 +62,8 @@ def check_outputs(*files: pathlib.Path) -> list[str]:
 def measure(options: argparse.Namespace) -> Results:
     cells = plan.schedule(options.only, options.systems, options.rounds, options.sustained_rounds)
     if not cells:
-        sys.exit(f"nothing to measure: only {' and '.join(plan.SUSTAINED_SYSTEMS)} run the row sustained")
+        workload = plan.workloads_of(options.only)[0]
+        sys.exit(f"nothing to measure: only {' and '.join(plan.SYSTEMS_OF[workload])} run the row {options.only[0]}")
     if problems := requirements.missing(options, {cell.workload for cell in cells}) or check_outputs(options.json, options.chart):
         sys.exit("\n".join(problems))
     # The tests' modules for nodes and gateways need the build's generated code.

@@ -46,6 +46,19 @@ class ScheduleTest(unittest.TestCase):
         self.assertEqual([(cell.workload, cell.system) for cell in cells], [
             ("batched", "flotilla"), ("batched", "nats"), ("batched", "nats"), ("batched", "flotilla"), ("sustained", "flotilla")])
 
+    def test_failovers_come_last(self):
+        cells = plan.schedule(["failover", "sustained", "read-back"], ["kafka", "nats"], rounds=2, sustained_rounds=1)
+        self.assertEqual([(cell.workload, cell.system) for cell in cells],
+                         [(workload, "kafka") for workload in ("read-back", "read-back", "sustained", "failover", "failover")])
+
+    def test_the_warm_up_goes_on_while_a_rate_rises_or_a_latency_falls(self):
+        warm_up, rising = plan.WarmUp(), []
+        for rate, p50_ms in ((100, 8), (150, 8), (90, 4), (160, 3.9)):
+            warm_up.add("batched", rate, 1)
+            warm_up.add("steady", 1000, p50_ms)
+            rising.append(warm_up.end_cycle())
+        self.assertEqual(rising, [True, True, True, False])
+
 
 class TableTest(unittest.TestCase):
     def test_a_relative_goal_compares_the_medians_of_the_last_figure(self):

@@ -10,6 +10,7 @@ import os
 import pathlib
 import re
 import shutil
+import signal
 import subprocess
 import tempfile
 import urllib.request
@@ -68,11 +69,10 @@ class _Peer:
             folders = [self._data / f"node{number}" for number in range(NODES)]
             for folder in folders:
                 folder.mkdir()
-            commands = [self._prepare(number, folder) for number, folder in enumerate(folders)]
-            for command, folder in zip(commands, folders):
-                with open(folder / "output", "wb") as output:
-                    self._processes.append(spawn(command, cwd=folder, stdin=subprocess.DEVNULL, stdout=output, stderr=output))
-            wait_until(f"{type(self).__name__} is ready", lambda: self.check_alive() or self._ready(), START_TIMEOUT_S)
+            self._commands = [self._prepare(number, folder) for number, folder in enumerate(folders)]
+            for number in range(NODES):
+                self._processes.append(self._start(number))
+            self._wait_until_ready()
         except BaseException:
             self.__exit__()
             raise
@@ -83,6 +83,20 @@ class _Peer:
             process.kill()
             process.wait()
         shutil.rmtree(self._data)
+
+    def _start(self, number):
+        folder = self._data / f"node{number}"
+        with open(folder / "output", "ab") as output:
+            return spawn(self._commands[number], cwd=folder, stdin=subprocess.DEVNULL, stdout=output, stderr=output)
+
+    def _wait_until_ready(self):
+        wait_until(f"{type(self).__name__} is ready", lambda: self.check_alive() or self._ready(), START_TIMEOUT_S)
+
+    def restart_killed(self):
+        for number, process in enumerate(self._processes):
+            if process.poll() == -signal.SIGKILL:
+                self._processes[number] = self._start(number)
+        self._wait_until_ready()
 
     def stores(self, topic):
         """Whether a node has a folder of the topic. Both brokers name a partition's folder TOPIC-NUMBER, and rename it to delete it."""

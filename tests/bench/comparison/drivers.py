@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 import peers
 from broker_bench import Nodes
-from comparison.plan import BATCHED, REPLICAS, Workload
+from comparison.plan import BATCHED, FAILOVER, REPLICAS, WORKLOADS, Workload
 from gateway_scene import Gateway
 from load_generator import Command, LoadGenerator, go_command, java_command
 from nodes import wait_until
@@ -20,6 +20,7 @@ KAFKA_PROPERTIES = {"log.segment.delete.delay.ms": 200, "log.initial.task.delay.
 DELETE_TIMEOUT_S = 180
 # New nodes are slow until their memtables have grown to full size. They first get so many records for each of --seconds.
 NODE_WARM_UP_RECORDS_PER_S = 65_000
+LOW_RATE = 1000
 # In the order of preference for the warm-up.
 JVM_SYSTEMS = ("kafka", "kafka-durable", "gateway")
 
@@ -36,12 +37,17 @@ class Outcome(NamedTuple):
     seconds: float
     p50_ms: float | None = None
     p99_ms: float | None = None
+    max_ms: float | None = None
+    # Of a workload that reads back.
+    read_seconds: float | None = None
+    fetched_per_produced: float | None = None  # bytes on the clients' connections
 
 
 class Topic(NamedTuple):
     run: Callable[[Length], Outcome]
     server_pids: list[int]
     client_pids: list[int]
+    find_leader: Callable[[], int]  # the pid of the node that leads partition 0; not during a run
 
 
 def _run_perf(nodes: Nodes, topic: str, workload: Workload, length: Length) -> Outcome:
@@ -54,7 +60,7 @@ def _run_perf(nodes: Nodes, topic: str, workload: Workload, length: Length) -> O
     report = nodes.perf(*arguments)
     if report["failed"]:
         raise RuntimeError(f"{report['failed']} records failed")
-    return Outcome(report["records"], report["seconds"], report["latency_ms"]["p50"], report["latency_ms"]["p99"])
+    return Outcome(report["records"], report["seconds"], *(report["latency_ms"][name] for name in ("p50", "p99", "max")))
 
 
 def _words(addresses: list[str], topic: str, workload: Workload) -> list[str]:
@@ -113,6 +119,11 @@ class Drivers:
             return self._peer_topic(self._clusters[system], self._generators["go"], workload)
         return self._flotilla_topic(workload, through_gateway=system == "gateway")
 
+    @staticmethod
+    def _revive(cluster: Any, workload: Workload) -> None:
+        if workload == WORKLOADS[FAILOVER]:
+            cluster.restart_killed()
+
     @contextlib.contextmanager
     def _peer_topic(self, cluster: Any, generator: LoadGenerator, workload: Workload, durable: bool = False) -> Iterator[Topic]:
         cluster.check_alive()
@@ -120,11 +131,14 @@ class Drivers:
         words = _words(cluster.addresses, name, workload)
         generator.run("create", *words, f"durable={durable:d}")
         try:
-            yield Topic(functools.partial(_run_generator, generator, words), cluster.pids, [generator.pid])
+            yield Topic(functools.partial(_run_generator, generator, words), cluster.pids, [generator.pid],
+                        lambda: cluster.pids[int(generator.run("leader", *words)[0])])
         except Exception:
+            self._revive(cluster, workload)
             with contextlib.suppress(Exception):  # the first error is the one to report
                 generator.run("delete", *words)
             raise
+        self._revive(cluster, workload)
         cluster.check_alive()
         generator.run("delete", *words)
         wait_until(f"the files of {name} are deleted", lambda: not cluster.stores(name), DELETE_TIMEOUT_S)
@@ -135,7 +149,7 @@ class Drivers:
         with contextlib.ExitStack() as stack:
             nodes = stack.push(Nodes(self._options)).__enter__()  # also cleans up after a failed start
             nodes.cli("topic", "create", name, "-p", workload.partitions, "-r", REPLICAS)
-            if workload.in_flight != 1 and not workload.end_to_end:  # those two write too little to need more memory
+            if workload.in_flight != 1 and not 0 < workload.rate <= LOW_RATE:  # the others write too little to need more memory
                 warm_up = Length(records=int(self._options.seconds * NODE_WARM_UP_RECORDS_PER_S))
                 _run_perf(nodes, name, BATCHED, warm_up)
             pids = [process.pid for process in nodes.processes]
@@ -144,8 +158,8 @@ class Drivers:
                 gateway.start()
                 java = self._generators["java"]
                 run = functools.partial(_run_generator, java, _words([gateway.address], name, workload))
-                yield Topic(run, [*pids, gateway.process.pid], [java.pid])
+                yield Topic(run, [*pids, gateway.process.pid], [java.pid], lambda: pids[nodes.leader(name)])
             else:
-                yield Topic(functools.partial(_run_perf, nodes, name, workload), pids, [])
-            if any(process.poll() is not None for process in nodes.processes):
+                yield Topic(functools.partial(_run_perf, nodes, name, workload), pids, [], lambda: pids[nodes.leader(name)])
+            if sum(process.poll() is not None for process in nodes.processes) > (workload == WORKLOADS[FAILOVER]):
                 raise RuntimeError("a node exited during the measurement")

@@ -30,21 +30,27 @@ def _append(path: pathlib.Path, write_bytes: int, seconds: float) -> list[float]
     return durations
 
 
-def _touch_memory() -> float:
+def touch_memory(size: int = TOUCHED_BYTES) -> float:
     """Returns the seconds per GB that the kernel takes to provide memory."""
-    with mmap.mmap(-1, TOUCHED_BYTES, flags=mmap.MAP_PRIVATE) as memory:
+    with mmap.mmap(-1, size, flags=mmap.MAP_PRIVATE) as memory:
         with contextlib.suppress(OSError):  # a kernel without huge pages
             memory.madvise(mmap.MADV_HUGEPAGE)  # a hypervisor takes back only large blocks
         began = time.monotonic()
-        for offset in range(0, TOUCHED_BYTES, mmap.PAGESIZE):
+        for offset in range(0, size, mmap.PAGESIZE):
             memory[offset] = 1
-        return (time.monotonic() - began) / (TOUCHED_BYTES / 1e9)
+        return (time.monotonic() - began) / (size / 1e9)
+
+
+def prepare_page_cache(size: float) -> None:
+    """Touches and frees so much memory, or most of what is free. The kernel hands it out next."""
+    free = os.sysconf("SC_AVPHYS_PAGES") * mmap.PAGESIZE
+    touch_memory(int(min(size, 0.8 * free)) + mmap.PAGESIZE)
 
 
 def limits(directory: pathlib.Path, seconds: float) -> dict[str, float]:
     """The disk's throughput with one writer for each replica, its latency with a single writer, and the cost of free memory."""
     # A hypervisor may have taken the free pages back. The second call gets those that the first has just freed.
-    memory = {"new_memory_s_per_gb": _touch_memory(), "reused_memory_s_per_gb": _touch_memory()}
+    memory = {"new_memory_s_per_gb": touch_memory(), "reused_memory_s_per_gb": touch_memory()}
     with tempfile.TemporaryDirectory(dir=directory) as name, concurrent.futures.ThreadPoolExecutor(REPLICAS) as pool:
         folder = pathlib.Path(name)
         small = _append(folder / "small", SMALL_WRITE_BYTES, seconds / 4)

@@ -35,13 +35,18 @@ class Workload:
     rate: int = 0  # records a second; 0: unthrottled
     idempotent: bool = True
     end_to_end: bool = False  # latency is measured at a consumer
+    # Only the Java client has these.
+    codec: int = 0  # with Kafka's number; the records are then JSON
+    read_back: bool = False  # afterwards one consumer reads the records
 
 
 BATCHED = Workload(partitions=8, linger_ms=5, buffer_bytes=16 << 20)
 UNBATCHED = Workload(batch_bytes=1, in_flight=256, idempotent=False)
-# The only workload that ends after a number of bytes, and that only some systems run.
+LZ4, ZSTD = 3, 4
+# The only workload that ends after a number of bytes.
 SUSTAINED = "sustained"
-SUSTAINED_SYSTEMS = ("flotilla", "kafka")
+# The partition's leader is killed during this one.
+FAILOVER = "failover"
 WORKLOADS = {
     "batched": BATCHED,
     SUSTAINED: BATCHED,
@@ -51,7 +56,14 @@ WORKLOADS = {
     # With smaller batches, Kafka is at its limit on one partition.
     "steady": Workload(rate=50_000_000 // RECORD_BYTES, batch_bytes=1_000_000),
     "end-to-end": Workload(rate=1000, end_to_end=True),
+    "read-back": dataclasses.replace(BATCHED, read_back=True),
+    "zstd": dataclasses.replace(BATCHED, read_back=True, codec=ZSTD),
+    "lz4": dataclasses.replace(BATCHED, read_back=True, codec=LZ4),
+    FAILOVER: Workload(rate=1000),
 }
+# The workloads that only some systems run.
+SYSTEMS_OF = {SUSTAINED: ("flotilla", "kafka"), FAILOVER: ("flotilla", "gateway", "kafka"),
+              **dict.fromkeys(("read-back", "zstd", "lz4"), ("gateway", "kafka"))}
 
 
 @dataclasses.dataclass(frozen=True)
@@ -87,6 +99,13 @@ ROWS = {
     "steady": Row("Steady 50 MB/s, p99", "ms", False, (Figure("steady", "p99_ms"),), Goal(8)),
     "end-to-end": Row("End to end at 1,000/s, p50 / p99", "ms", False,
                       (Figure("end-to-end", "p50_ms"), Figure("end-to-end", "p99_ms")), Goal(1, "nats")),
+    "read-back": Row("Read back, 8 partitions", "MB/s", True, (Figure("read-back", "read_mb_per_s"),)),
+    "compressed": Row("JSON with zstd / lz4, written", "MB/s", True, (Figure("zstd", "mb_per_s"), Figure("lz4", "mb_per_s"))),
+    "compressed-read": Row("JSON with zstd / lz4, read back", "MB/s", True,
+                           (Figure("zstd", "read_mb_per_s"), Figure("lz4", "read_mb_per_s"))),
+    "compressed-bytes": Row("JSON with zstd / lz4, fetched", "bytes per byte produced", False,
+                            (Figure("zstd", "fetched_per_produced"), Figure("lz4", "fetched_per_produced"))),
+    "failover": Row("Leader killed, longest wait", "s", False, (Figure(FAILOVER, "max_s"),)),
 }
 
 
@@ -104,12 +123,37 @@ def workloads_of(rows: list[str]) -> list[str]:
 
 
 def schedule(rows: list[str], systems: list[str], rounds: int, sustained_rounds: int) -> list[Cell]:
-    """The systems take turns at each workload, in reverse order in every second round. The long workload comes last."""
+    """The systems take turns at each workload, in reverse order in every second round.
+
+    The long workload follows the others. Failovers come last, because a restarted broker has a cold JVM.
+    """
     def turns(number: int, workload: str) -> list[Cell]:
-        runners = [system for system in systems if workload != SUSTAINED or system in SUSTAINED_SYSTEMS]
+        runners = [system for system in systems if system in SYSTEMS_OF.get(workload, SYSTEMS)]
         return [Cell(number, workload, system) for system in runners[::1 if number % 2 else -1]]
 
     workloads = workloads_of(rows)
-    order = [(number, workload) for number in range(1, rounds + 1) for workload in workloads if workload != SUSTAINED]
+    order = [(number, workload) for number in range(1, rounds + 1) for workload in workloads if workload not in (SUSTAINED, FAILOVER)]
     order += [(number, SUSTAINED) for number in range(1, sustained_rounds + 1) if SUSTAINED in workloads]
+    order += [(number, FAILOVER) for number in range(1, rounds + 1) if FAILOVER in workloads]
     return [cell for number, workload in order for cell in turns(number, workload)]
+
+
+class WarmUp:
+    """Decides when the JVMs are warm: after a cycle of the workloads in which none has beaten its best figure by a tenth."""
+
+    RISE_MIN = 1.1
+
+    def __init__(self) -> None:
+        self._best: dict[str, float] = {}
+        self._has_risen = False
+
+    def add(self, workload: str, records_per_s: float, p50_ms: float) -> None:
+        figure = 1 / p50_ms if WORKLOADS[workload].rate else records_per_s
+        best = self._best.get(workload, 0)
+        self._has_risen |= figure > self.RISE_MIN * best
+        self._best[workload] = max(best, figure)
+
+    def end_cycle(self) -> bool:
+        """Whether a figure has risen in it."""
+        has_risen, self._has_risen = self._has_risen, False
+        return has_risen

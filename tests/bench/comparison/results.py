@@ -31,6 +31,7 @@ class Results:
     cores: int
     date: str
     versions: list[str] = dataclasses.field(default_factory=list)
+    still_rising: bool = False  # when the warm-up ended
     complete: bool = False
     samples: list[Sample] = dataclasses.field(default_factory=list)
 

@@ -2,18 +2,18 @@
 import argparse
 import contextlib
 import functools
-import itertools
 import os
 import shutil
 import signal
 import subprocess
 import sys
+import threading
 import time
 from collections.abc import Callable, Iterator
 
 from comparison import machine
-from comparison.drivers import JVM_SYSTEMS, Drivers, Length
-from comparison.plan import SUSTAINED, WORKLOADS, Cell
+from comparison.drivers import JVM_SYSTEMS, Drivers, Length, Outcome, Topic
+from comparison.plan import FAILOVER, REPLICAS, SUSTAINED, SYSTEMS, WORKLOADS, Cell, WarmUp
 from comparison.requirements import space_needed
 from comparison.results import MACHINE, Results, Sample, number_text
 from nodes import wait_until
@@ -26,6 +26,10 @@ WARM_UP_RUN_S = 4
 # A measurement may take so long, besides the time for its records at the slowest rate.
 TIMEOUT_S = 45
 SLOWEST_BYTES_PER_S = 30e6
+# For the size of the page cache that a measurement fills: of batches, and of single records.
+FAST_BYTES_PER_S, UNBATCHED_BYTES_PER_S = 250e6, 50e6
+# The end of Kafka's failover, and the restart of its broker.
+FAILOVER_TIMEOUT_S = 120
 # A system that hangs must not cost a timeout in each of its cells.
 CONSECUTIVE_FAILURES_MAX = 3
 # A JVM keeps compiling after its load has ended. The next measurement waits until the idle systems take less than so many cores.
@@ -51,6 +55,22 @@ def error_text(error: BaseException) -> str:
     stderr = error.stderr if isinstance(error, subprocess.CalledProcessError) else ""
     text = " ".join(str(stderr or error).split()) or type(error).__name__
     return text if len(text) <= 400 else f"{text[:200]} ... {text[-200:]}"
+
+
+def run_and_kill_leader(topic: Topic, length: Length) -> Outcome:
+    """The kill comes in the middle, so that the clients have connected."""
+    kill = threading.Timer(length.seconds / 2, os.kill, (topic.find_leader(), signal.SIGKILL))
+    kill.start()
+    try:
+        return topic.run(length)
+    finally:
+        kill.cancel()
+
+
+def expected_bytes(cell: Cell, length: Length) -> float:
+    workload = WORKLOADS[cell.workload]
+    bytes_per_s = workload.rate * workload.record_bytes or (UNBATCHED_BYTES_PER_S if workload.in_flight else FAST_BYTES_PER_S)
+    return length.records * workload.record_bytes or length.seconds * bytes_per_s
 
 
 class Runner:
@@ -94,19 +114,24 @@ class Runner:
         if not systems:
             self._results.warm_up_s = 0
             return
-        workloads = itertools.cycle(dict.fromkeys("batched" if cell.workload == SUSTAINED else cell.workload for cell in cells))
-        self._log(f"warming up the JVMs with {systems[0]} for {self._options.warm_up:g} s")
-        deadline = time.monotonic() + self._options.warm_up
-        while (remaining := deadline - time.monotonic()) > 0.1:
-            name = next(workloads)
-            try:
-                with timeout(TIMEOUT_S + WARM_UP_RUN_S), self._drivers.topic(systems[0], WORKLOADS[name]) as topic:
-                    outcome = topic.run(Length(seconds=round(min(remaining, WARM_UP_RUN_S), 1)))
-                self._log(f"{'warm-up':>15} {name:11} {systems[0]:13} records_per_s={number_text(outcome.records / outcome.seconds)}"
-                          f"  p50_ms={number_text(outcome.p50_ms or 0)}")
-            except (Exception, SystemExit) as error:
-                self._log(f"FAILED: a run of the warm-up: {error_text(error)}")
-                time.sleep(1)
+        workloads = dict.fromkeys({SUSTAINED: "batched", FAILOVER: "single"}.get(cell.workload, cell.workload) for cell in cells)
+        self._log(f"warming up the JVMs with {systems[0]} for up to {self._options.warm_up:g} s")
+        began, warm_up, rising = time.monotonic(), WarmUp(), self._options.warm_up > 0
+        while rising and time.monotonic() - began < self._options.warm_up:
+            for name in workloads:
+                self._warm_up_with(systems[0], name, warm_up)
+            rising = warm_up.end_cycle()
+        self._results.warm_up_s, self._results.still_rising = round(time.monotonic() - began), rising
+
+    def _warm_up_with(self, system: str, name: str, warm_up: WarmUp) -> None:
+        try:
+            with timeout(TIMEOUT_S + WARM_UP_RUN_S), self._drivers.topic(system, WORKLOADS[name]) as topic:
+                outcome = topic.run(Length(seconds=WARM_UP_RUN_S))
+            rate, p50_ms = outcome.records / outcome.seconds, outcome.p50_ms or 0
+            warm_up.add(name, rate, p50_ms)
+            self._log(f"{'warm-up':>15} {name:11} {system:13} records_per_s={number_text(rate)}  p50_ms={number_text(p50_ms)}")
+        except (Exception, SystemExit) as error:
+            self._log(f"FAILED: a run of the warm-up: {error_text(error)}")
 
     def _settle(self) -> None:
         os.sync()  # also completes the discards of deleted files
@@ -140,14 +165,26 @@ class Runner:
         if cell.workload == SUSTAINED:
             length = Length(records=int(options.sustained_gb * 1e9 / workload.record_bytes))
             seconds_max += options.sustained_gb * 1e9 / SLOWEST_BYTES_PER_S
+        if cell.workload == FAILOVER:
+            length, seconds_max = Length(seconds=max(options.seconds, 2)), seconds_max + FAILOVER_TIMEOUT_S
         with timeout(TIMEOUT_S + seconds_max), self._drivers.topic(cell.system, workload) as topic:
+            if not SYSTEMS[cell.system].ours:  # Flotilla writes directly
+                machine.prepare_page_cache(REPLICAS * expected_bytes(cell, length))
             topic.run(Length(seconds=RAMP_UP_SHARE * options.seconds))
             idle_pids = self._drivers.pids - {*topic.server_pids, *topic.client_pids}
             began, server_cpu, idle_cpu = time.monotonic(), machine.cpu_seconds(topic.server_pids), machine.cpu_seconds(idle_pids)
-            outcome = topic.run(length)
+            client_cpu = machine.cpu_seconds(topic.client_pids)
+            outcome = run_and_kill_leader(topic, length) if cell.workload == FAILOVER else topic.run(length)
             server_cpu, idle_cpu = machine.cpu_seconds(topic.server_pids) - server_cpu, machine.cpu_seconds(idle_pids) - idle_cpu
+            client_cpu = machine.cpu_seconds(topic.client_pids) - client_cpu
             idle_cores = idle_cpu / (time.monotonic() - began)
         gigabytes = outcome.records * workload.record_bytes / 1e9
         metrics = {"mb_per_s": gigabytes * 1000 / outcome.seconds, "records_per_s": outcome.records / outcome.seconds,
-                   "p50_ms": outcome.p50_ms, "p99_ms": outcome.p99_ms, "cpu_s_per_gb": server_cpu / gigabytes, "idle_cores": idle_cores}
+                   "p50_ms": outcome.p50_ms, "p99_ms": outcome.p99_ms, "cpu_s_per_gb": server_cpu / gigabytes, "idle_cores": idle_cores,
+                   "max_s": outcome.max_ms and outcome.max_ms / 1000, "fetched_per_produced": outcome.fetched_per_produced,
+                   "read_mb_per_s": outcome.read_seconds and gigabytes * 1000 / outcome.read_seconds}
+        if topic.client_pids:
+            metrics["client_cpu_s_per_gb"] = client_cpu / gigabytes
+        if cell.workload == FAILOVER:
+            del metrics["cpu_s_per_gb"]  # a killed node's time is lost
         return {name: value for name, value in metrics.items() if value is not None}

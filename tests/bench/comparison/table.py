@@ -42,7 +42,8 @@ def conditions(results: Results) -> str:
     if "sustained" in results.rows:
         sentences.append(f"The row of {results.sustained_gb:g} GB had {rounds_text(results.sustained_rounds)}.")
     if results.warm_up_s:
-        sentences.append(f"The JVMs had {results.warm_up_s:g} s to warm up.")
+        rising = ", and were still getting faster" if results.still_rising else ""
+        sentences.append(f"The JVMs had {results.warm_up_s:.0f} s to warm up{rising}.")
     if idle := [sample.metrics["idle_cores"] for sample in results.samples if sample.metrics.get("idle_cores")]:
         sentences.append(f"The idle systems took {statistics.median(idle):.0%} of a core during a measurement (median).")
     if not results.complete:
@@ -62,8 +63,8 @@ def memory_notes(results: Results) -> list[str]:
     new, reused = (results.median(Figure(MACHINE, f"{kind}_memory_s_per_gb"), MACHINE) for kind in ("new", "reused"))
     if new is None or reused is None or new - reused < SLOW_MEMORY_S_PER_GB:
         return []
-    return [f"Free memory was slow to touch: {new:.1f} s/GB, against {reused:.1f} for memory that was just freed. Kafka and NATS pay that "
-            "for each replica's page cache and Flotilla does not, so their batched figures are better on other machines."]
+    return [f"Free memory was slow to touch: {new:.1f} s/GB, against {reused:.1f} for memory that was just freed. So the memory for the page "
+            "cache of Kafka and NATS was touched before each measurement."]
 
 
 def notes(results: Results) -> list[str]:
