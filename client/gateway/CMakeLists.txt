@@ -33,6 +33,7 @@ flotilla_library(
           cluster/cluster.cc
           cluster/gateway_registry.cc
           cluster/lagging_replicas.cc
+          cluster/live_gateways.cc
           cluster/metadata_cache.cc
           cluster/node_pool.cc
           cluster/partition_reads.cc
@@ -76,7 +77,7 @@ flotilla_library(
 
 flotilla_library(
   flotilla_gateway_program
-  SOURCES config.cc config_schema.cc gateway.cc
+  SOURCES config.cc config_schema.cc gateway.cc shard.cc
   HEADERS light
   PUBLIC flotilla_gateway_http flotilla_gateway_kafka flotilla_service_manager)
 

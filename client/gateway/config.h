@@ -28,6 +28,7 @@ struct GatewayConfig {
   int32_t broker_id = 0;
   std::string rack;
   std::string listener_name;
+  int32_t threads = 0;  // 0: by the number of cores
   int32_t connections_max = 10'000;
   TlsSettings tls;
   bool insecure = false;

@@ -186,7 +186,9 @@ std::vector<Setting> SettingsOf(GatewayConfig& target) {
        "Clients see only the gateways with the same name, such as external. Use one name for each network of clients."},
       {"kafka.allow_anonymous", ParsedField(&target.allow_anonymous, "", &config::ParseBool),
        "Whether clients may skip authentication. Default: only without cluster.cert and cluster.api_key_file."},
-      {"kafka.fetch_compression", ChoiceField(&own.fetch_compression, {"none", "lz4"}), "The compression of fetched batches: none or lz4."},
+      {"kafka.fetch_compression", ChoiceField(&own.fetch_compression, {"none", "lz4", "producer"}),
+       "The compression of fetched batches: producer (as a Kafka producer sent them), none or lz4."},
+      {"kafka.threads", CountField(&target.threads, 0, 64), "The event loops that serve Kafka's connections. 0: one per core, at most 8."},
 
       {"http.listen", AddressField(&target.http_listen, kUsualHttpPort),
        "The address of the HTTP API and the console. Default: none. With it, Kafka is served only if kafka.listen or kafka.advertise is "

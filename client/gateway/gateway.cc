@@ -2,17 +2,17 @@
 
 #include <glog/logging.h>
 
+#include <algorithm>
+#include <functional>
 #include <utility>
-
-#include "client/gateway/kafka/handlers.h"
 
 namespace flotilla::gateway {
 namespace {
 
 // Enough for several scrapers and probes.
 constexpr size_t kStatusConnectionsMax = 64;
-// Ends before the request timeout of a Kafka client whose records wait for their validation.
-constexpr Duration kSchemaTimeoutMax = std::chrono::seconds(20);
+// Each loop has its own connections to the nodes and its own caches.
+constexpr unsigned kDefaultThreadsMax = 8;
 constexpr Duration kClusterKeysInterval = std::chrono::milliseconds(250);
 
 Result<client::ClientOptions> ClientOptionsOf(const GatewayConfig& settings) {
@@ -40,12 +40,14 @@ void CollectListener(http::MetricWriter& writer, const std::string& name, const 
                  static_cast<double>(counters.failed_handshakes));
 }
 
-void CollectRackBytes(http::MetricWriter& writer, const NodeRacks& racks) {
-  for (const auto& [traffic, bytes] : {std::pair{"produce", racks.produced()}, {"fetch", racks.fetched()}}) {
-    for (const auto& [rack, count] : {std::pair{"local", bytes.local}, {"remote", bytes.remote}}) {
+void CollectRackBytes(http::MetricWriter& writer, const std::vector<Shard*>& shards) {
+  for (const auto& [traffic, counts] : {std::pair{"produce", &NodeRacks::produced}, {"fetch", &NodeRacks::fetched}}) {
+    for (const auto& [rack, count] : {std::pair{"local", &NodeRacks::ByteCounts::local}, {"remote", &NodeRacks::ByteCounts::remote}}) {
+      uint64_t bytes = 0;
+      for (Shard* shard : shards) bytes += std::invoke(count, std::invoke(counts, shard->nodes.racks()));
       writer.Counter("flotilla_gateway_rack_bytes_total",
                      "Bytes produced to and fetched from the nodes. The rack is remote if the node is not in kafka.rack.",
-                     {{.name = "traffic", .value = traffic}, {.name = "rack", .value = rack}}, static_cast<double>(count));
+                     {{.name = "traffic", .value = traffic}, {.name = "rack", .value = rack}}, static_cast<double>(bytes));
     }
   }
 }
@@ -67,13 +69,10 @@ Result<std::unique_ptr<Gateway>> Gateway::Open(EventLoop& loop, const GatewayCon
 Gateway::Gateway(EventLoop& loop, GatewayConfig settings, client::ClientOptions client_options)
     : loop_(loop),
       config_(std::move(settings)),
-      client_(std::make_unique<client::Client>(std::move(client_options))),
-      nodes_(loop, *client_, config_.rack),
-      cluster_(loop, nodes_),
-      metadata_(loop, cluster_),
-      backend_(loop, cluster_, metadata_),
-      schemas_(loop, backend_, config_.schemas, std::min(config_.http.request_timeout, kSchemaTimeoutMax)),
-      http_authenticator_(loop, config_.http, backend_),
+      kafka_state_(config_.kafka, loop.clock()),
+      primary_(loop, config_, std::make_shared<client::Client>(std::move(client_options)), kafka_state_),
+      shards_{&primary_},
+      http_authenticator_(loop, config_.http, primary_.backend),
       pages_({static_cast<http::MetricSource*>(this)}, {static_cast<http::ReadinessSource*>(this)}),
       status_server_(loop, pages_) {}
 
@@ -100,7 +99,7 @@ Status Gateway::OpenListeners() {
     FLOTILLA_RETURN_IF_ERROR(OpenListener(options, kafka_listener_));
     GatewayInfo self{.broker_id = config_.broker_id, .address = *config_.advertise, .rack = config_.rack};
     if (self.address.port == 0) self.address.port = kafka_listener_->address().port;
-    registry_ = std::make_unique<GatewayRegistry>(loop_, cluster_, std::move(self), config_.listener_name);
+    registry_ = std::make_unique<GatewayRegistry>(loop_, primary_.cluster, std::move(self), config_.listener_name);
   }
   if (config_.http_listen) {
     const auto connections_max = static_cast<size_t>(config_.http_connections_max);
@@ -123,9 +122,8 @@ Status Gateway::OpenListener(ListenerOptions options, std::unique_ptr<Listener>&
 Task<void> Gateway::Run(const ServiceManager& manager, std::ostream& out) {
   const std::stop_token stop = stop_.get_token();
   TaskGroup background(loop_);
-  background.Spawn(nodes_.Monitor(stop));
+  background.Spawn(primary_.Maintain(stop, /*is_primary=*/true));
   if (cluster_key_watch_ != nullptr) background.Spawn(ReloadClusterKeys());
-  background.Spawn(metadata_.lagging_replicas().Maintain(stop));
   if (status_listener_ != nullptr) {
     LOG(INFO) << "serving metrics: address=" << config::ToString(status_listener_->address());
     background.Spawn(status_listener_->Run(status_server_, stop));
@@ -136,7 +134,10 @@ Task<void> Gateway::Run(const ServiceManager& manager, std::ostream& out) {
   manager.Status("waiting for the cluster");
   const client::Error error = co_await JoinCluster();
   if (error.ok()) {
-    if (registry_ != nullptr) background.Spawn(registry_->Maintain(stop));
+    if (registry_ != nullptr) {
+      StartShards();
+      background.Spawn(registry_->Maintain(stop, [this] { PublishGateways(); }));
+    }
     co_await Serve(manager, out);
   } else if (!stop.stop_requested()) {
     failure_ = error;
@@ -147,11 +148,31 @@ Task<void> Gateway::Run(const ServiceManager& manager, std::ostream& out) {
 
 Task<client::Error> Gateway::JoinCluster() {
   const std::stop_token stop = stop_.get_token();
-  const client::Error connected = co_await cluster_.Connect(stop);
+  const client::Error connected = co_await primary_.cluster.Connect(stop);
   if (!connected.ok() || registry_ == nullptr) co_return connected;
   const client::Error registered = co_await registry_->Register(stop);
   if (registered.code() != client::ErrorCode::kPermissionDenied) co_return registered;
   co_return registered.Prefixed("the gateway's user needs read and write on path:/flotilla.gateways/*");
+}
+
+void Gateway::StartShards() {
+  const size_t count =
+      config_.threads != 0 ? static_cast<size_t>(config_.threads) : std::min(std::thread::hardware_concurrency(), kDefaultThreadsMax);
+  while (shards_.size() < count) {
+    Shard& shard = shard_threads_.emplace_back(std::make_unique<ShardThread>(config_, primary_.client, kafka_state_))->shard();
+    shard.cluster.ConnectLike(primary_.cluster);
+    for (Shard* other : shards_) {
+      other->metadata.AddSibling(shard.metadata);
+      shard.metadata.AddSibling(other->metadata);
+    }
+    shards_.push_back(&shard);
+  }
+  PublishGateways();
+  for (const std::unique_ptr<ShardThread>& thread : shard_threads_) thread->Start();
+}
+
+void Gateway::PublishGateways() {
+  for (Shard* shard : shards_) shard->loop.Dispatch([shard, gateways = registry_->gateways()] { shard->gateways = gateways; });
 }
 
 Task<void> Gateway::Serve(const ServiceManager& manager, std::ostream& out) {
@@ -161,20 +182,21 @@ Task<void> Gateway::Serve(const ServiceManager& manager, std::ostream& out) {
   out << ready << '\n' << std::flush;
   manager.Status(ready);
   manager.Ready();
+  serving_ = true;
   TaskGroup listeners(loop_);
   if (kafka_listener_ != nullptr) {
-    const kafka::Services services{
-        .loop = loop_, .settings = config_.kafka, .cluster = cluster_, .metadata = metadata_, .gateways = *registry_, .schemas = schemas_};
-    kafka_server_ = std::make_unique<kafka::Server>(services, kafka::AllHandlers());
-    listeners.Spawn(kafka_listener_->Run(*kafka_server_, stop));
+    std::vector<ProtocolLoop> loops;
+    loops.reserve(shards_.size());
+    for (Shard* shard : shards_) loops.push_back({.loop = shard->loop, .protocol = shard->kafka_server});
+    listeners.Spawn(kafka_listener_->Run(std::move(loops), stop));
   }
   if (http_listener_ != nullptr) listeners.Spawn(ServeHttp());
   co_await listeners.Join();
-  co_await schemas_.Drain();
+  co_await primary_.schemas.Drain();
 }
 
 Task<void> Gateway::ServeHttp() {
-  http_server_ = std::make_unique<web::Server>(loop_, config_.http, backend_, schemas_, http_authenticator_);
+  http_server_ = std::make_unique<web::Server>(loop_, config_.http, primary_.backend, primary_.schemas, http_authenticator_);
   web::Server& server = *http_server_;
   Listener& listener = *http_listener_;
   const std::stop_token stop = stop_.get_token();
@@ -189,11 +211,10 @@ Task<void> Gateway::ReloadClusterKeys() {
     co_await Sleep(loop_, kClusterKeysInterval, stop);
     const std::shared_ptr<const tls::KeyMaterial> keys = cluster_key_watch_->keys();
     if (keys == cluster_keys_) continue;
-    auto fresh = std::make_unique<client::Client>(client_->options());
+    auto fresh = std::make_shared<client::Client>(primary_.client->options());
     // The files have changed again, and are invalid at the moment.
     if (fresh->view().bootstrap().empty()) continue;
-    nodes_.ReplaceClient(*fresh);
-    client_ = std::move(fresh);
+    for (Shard* shard : shards_) shard->loop.Dispatch([shard, fresh] { shard->ReplaceClient(fresh); });
     cluster_keys_ = keys;
     LOG(INFO) << "reconnecting to the nodes with new TLS keys";
   }
@@ -202,7 +223,12 @@ Task<void> Gateway::ReloadClusterKeys() {
 Task<void> Gateway::FeedWatchdog(const ServiceManager& manager, Duration interval) {
   const std::stop_token stop = stop_.get_token();
   while (!stop.stop_requested()) {
-    manager.Alive();
+    bool all_respond = true;
+    for (Shard* shard : shards_) {
+      if (shard->responds.exchange(false)) shard->loop.Dispatch([shard] { shard->responds = true; });
+      else all_respond = false;
+    }
+    if (all_respond) manager.Alive();
     co_await Sleep(loop_, interval, stop);
   }
 }
@@ -222,26 +248,25 @@ std::string Gateway::ReadyLine() const {
 void Gateway::Collect(http::MetricWriter& writer) {
   if (kafka_listener_ != nullptr) {
     CollectListener(writer, "kafka", kafka_listener_->counters());
-    writer.Gauge("flotilla_gateway_live_gateways", "Live gateways, this one included.", {}, static_cast<double>(registry_->live().size()));
+    writer.Gauge("flotilla_gateway_live_gateways", "Live gateways, this one included.", {},
+                 static_cast<double>(primary_.gateways.live().size()));
   }
   if (http_listener_ != nullptr) CollectListener(writer, "http", http_listener_->counters());
   if (tls_ != nullptr) {
     writer.Gauge("flotilla_gateway_certificate_expiry_seconds", "When the listener's certificate expires, as Unix time.", {},
                  static_cast<double>(tls_->certificate_expiry_s()));
   }
-  if (kafka_server_ != nullptr) kafka_server_->Collect(writer);
-  CollectRackBytes(writer, nodes_.racks());
+  if (kafka_listener_ != nullptr && serving_) kafka::CollectMetrics(kafka_state_, writer);
+  CollectRackBytes(writer, shards_);
   if (http_server_ != nullptr) http_server_->Collect(writer);
 }
 
 std::vector<http::ReadinessCheck> Gateway::Checks() {
   const int64_t now_s = loop_.clock().WallMillis() / 1000;
-  return {{.name = "registered",
-           .ok = kafka_server_ != nullptr || http_server_ != nullptr,
-           .reason = "waiting for the cluster; the log says why"},
-          {.name = "cluster", .ok = nodes_.AnyResponsive(), .reason = "no node responds"},
+  return {{.name = "registered", .ok = serving_, .reason = "waiting for the cluster; the log says why"},
+          {.name = "cluster", .ok = primary_.nodes.AnyResponsive(), .reason = "no node responds"},
           {.name = "credentials",
-           .ok = !nodes_.CredentialsRejected(),
+           .ok = !primary_.nodes.CredentialsRejected(),
            .reason = "the nodes reject the gateway's credentials; the log says why"},
           {.name = "cluster_certificate",
            .ok = cluster_keys_ == nullptr || now_s < cluster_keys_->end_s,

@@ -1,4 +1,5 @@
-// The parts of flotilla-gateway, wired together. Event loop thread only.
+// The parts of flotilla-gateway, wired together. It runs on the primary shard's event loop, which also serves HTTP and the
+// metrics. Kafka's connections are spread over all shards.
 #pragma once
 
 #include <memory>
@@ -8,11 +9,12 @@
 #include <thread>
 #include <vector>
 
+#include "client/gateway/cluster/gateway_registry.h"
 #include "client/gateway/config.h"
 #include "client/gateway/http/cluster_authenticator.h"
 #include "client/gateway/http/server.h"
-#include "client/gateway/kafka/server.h"
 #include "client/gateway/net/status_server.h"
+#include "client/gateway/shard.h"
 #include "deploy/service/service_manager.h"
 
 namespace flotilla::gateway {
@@ -35,6 +37,8 @@ class Gateway final : private http::MetricSource, private http::ReadinessSource 
   Status OpenListeners();
   Status OpenListener(ListenerOptions options, std::unique_ptr<Listener>& listener);
   Task<client::Error> JoinCluster();
+  void StartShards();
+  void PublishGateways();
   Task<void> Serve(const ServiceManager& manager, std::ostream& out);
   Task<void> ServeHttp();
   Task<void> ReloadClusterKeys();
@@ -47,27 +51,27 @@ class Gateway final : private http::MetricSource, private http::ReadinessSource 
   EventLoop& loop_;
   const GatewayConfig config_;
   std::stop_source stop_;
-  std::unique_ptr<client::Client> client_;  // replaced when its TLS files change
-  NodePool nodes_;
-  Cluster cluster_;
-  MetadataCache metadata_;
-  ClusterBackend backend_;
-  SchemaService schemas_;
+  kafka::SharedState kafka_state_;
+  Shard primary_;
+  std::vector<Shard*> shards_;  // the primary one, and those of `shard_threads_`
   web::ClusterAuthenticator http_authenticator_;
   const http::Pages pages_;
   StatusServer status_server_;
-  std::unique_ptr<TlsContext> tls_;              // null: plain text
-  std::unique_ptr<Listener> kafka_listener_;     // null: none
-  std::unique_ptr<Listener> http_listener_;      // null: none
-  std::unique_ptr<Listener> status_listener_;    // null: none
-  std::unique_ptr<GatewayRegistry> registry_;    // null without a Kafka listener
-  std::unique_ptr<kafka::Server> kafka_server_;  // null until the gateway has joined the cluster
-  std::unique_ptr<web::Server> http_server_;     // the same
+  std::unique_ptr<TlsContext> tls_;            // null: plain text
+  std::unique_ptr<Listener> kafka_listener_;   // null: none
+  std::unique_ptr<Listener> http_listener_;    // null: none
+  std::unique_ptr<Listener> status_listener_;  // null: none
+  std::unique_ptr<GatewayRegistry> registry_;  // null without a Kafka listener
+  std::unique_ptr<web::Server> http_server_;   // null until the gateway has joined the cluster
+  bool serving_ = false;
   client::Error failure_;
 
   std::unique_ptr<tls::KeyWatch> cluster_key_watch_;      // null without cluster.ca
-  std::shared_ptr<const tls::KeyMaterial> cluster_keys_;  // those of `client_`
-  std::jthread cluster_key_watcher_;                      // last, so that it is joined first
+  std::shared_ptr<const tls::KeyMaterial> cluster_keys_;  // those of the shards' client
+
+  // Last, so that they are joined first.
+  std::jthread cluster_key_watcher_;
+  std::vector<std::unique_ptr<ShardThread>> shard_threads_;
 };
 
 }  // namespace flotilla::gateway

@@ -1,5 +1,6 @@
 """Raw requests about records and their offsets, with record batches that a test controls field by field."""
 import collections
+import gzip
 
 from kafka_wire import NO_TAGS, Api, Reader, array, byte_string, compact_array, compact_string
 from kafka_wire import int8, int16, int32, int64, string, unsigned_varint
@@ -29,13 +30,15 @@ def varint_bytes(data):
     return varint(-1) if data is None else varint(len(data)) + data
 
 
-def record_batch(*values, key=None, timestamp_ms=TIMESTAMP_MS, producer_id=-1, epoch=-1, sequence=-1, transactional=False, headers=()):
-    """Uncompressed. All records have the same key, timestamp and headers."""
+def record_batch(*values, key=None, timestamp_ms=TIMESTAMP_MS, producer_id=-1, epoch=-1, sequence=-1, transactional=False, headers=(),
+                 compressed=False):
+    """Uncompressed, or with gzip. All records have the same key, timestamp and headers."""
     tail = varint(len(headers)) + b"".join(varint_bytes(name) + varint_bytes(value) for name, value in headers)
     records = (b"\0\0" + varint(delta) + varint_bytes(key) + varint_bytes(value) + tail for delta, value in enumerate(values))
-    checked = int16(0x10 if transactional else 0) + int32(len(values) - 1) + int64(timestamp_ms) * 2
+    checked = int16((0x10 if transactional else 0) | compressed) + int32(len(values) - 1) + int64(timestamp_ms) * 2
     checked += int64(producer_id) + int16(epoch) + int32(sequence)
-    checked += array([varint(len(record)) + record for record in records])
+    content = b"".join(varint(len(record)) + record for record in records)
+    checked += int32(len(values)) + (gzip.compress(content, mtime=0) if compressed else content)
     return int64(0) + byte_string(int32(-1) + int8(2) + crc32c(checked).to_bytes(4, "big") + checked)
 
 
@@ -51,6 +54,10 @@ def _split_batches(records):
 
 def batches_in(records):
     return [batch for batch, _ in _split_batches(records)]
+
+
+def codecs_in(records):
+    return [("none", "gzip", "snappy", "lz4", "zstd")[body[10] & 7] for _, body in _split_batches(records)]
 
 
 def records_in(records):

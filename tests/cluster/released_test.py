@@ -3,13 +3,17 @@
 released-0.1.0.tar.gz holds the directories of three nodes of that version, and in expected/ what its program read from them. The
 nodes know each other by fixed ports, so the scene has a loopback of its own.
 """
+import contextlib
 import pathlib
 import tarfile
 import unittest
 
 import private
 from calls import TIMEOUT_S, reason_name
-from flotilla.v1 import cluster_pb2, group_pb2, group_pb2_grpc, transaction_pb2, transaction_pb2_grpc
+from flotilla.v1 import cluster_pb2, group_pb2, group_pb2_grpc, produce_pb2, records_pb2, transaction_pb2, transaction_pb2_grpc
+from gateway_scene import Gateway
+from kafka_records import raw_produce, record_batch
+from kafka_wire import KafkaConnection
 from looks import flotilla
 from nodes import Cluster, Node, Place, wait_until
 from open_transactions import TransactionalProducer
@@ -84,6 +88,25 @@ class ReleasedTest(unittest.TestCase):
             self.assertEqual((reason_name(error), error.metadata.get("needed")), ("UNSUPPORTED", "8"), method)
             self.assertIn("cluster upgrade", error.message)
 
+    def codec_through(self, gateway):
+        """In which a compressed Kafka batch is stored."""
+        with KafkaConnection(gateway.address) as connection:
+            written = raw_produce(connection, "kafka", record_batch(b"x" * 1000, compressed=True))
+        self.assertEqual(written.error, 0)
+        codecs = [records_pb2.CODEC_LZ4, records_pb2.CODEC_KAFKA]
+        return self.cluster.nodes[0].client.fetch("kafka", offset=written.base_offset, accepted_codecs=codecs).batches[0].codec
+
+    def start_gateway_that_stores_lz4(self):
+        client = self.cluster.nodes[0].client
+        client.create_topic("kafka")
+        gateway = self.enterContext(contextlib.closing(Gateway(1, self.cluster.directory, self.cluster.addresses())))
+        gateway.start()
+        self.assertEqual(self.codec_through(gateway), records_pb2.CODEC_LZ4)
+        item = {"partition": 0, "batch": {"codec": "CODEC_KAFKA", "compressed_records": b"x"}}
+        (result,) = client.produce.Produce(produce_pb2.ProduceRequest(topic={"name": "kafka"}, items=[item]), timeout=TIMEOUT_S).results
+        self.assertEqual((reason_name(result.error), result.error.metadata.get("needed")), ("UNSUPPORTED", "9"))
+        return gateway
+
     def assert_old_topics_serve_queues(self):
         queue = Queue(self.cluster.nodes[0].client, "q", "trimmed")
         values = queue.client.values("trimmed")
@@ -122,7 +145,9 @@ class ReleasedTest(unittest.TestCase):
         wait_until("all nodes have told their version", lambda: "would go" in flotilla(self.cluster, "cluster", "upgrade", "--dry-run"))
         self.assertEqual(self.formats(), {"format: 1"})
         self.assert_level_7_refuses_queues()
+        gateway = self.start_gateway_that_stores_lz4()
         flotilla(self.cluster, "cluster", "upgrade", "--yes")
+        wait_until("the gateway has noticed the upgrade", lambda: self.codec_through(gateway) == records_pb2.CODEC_KAFKA)
         wait_until("all directories have the new format", lambda: self.formats() == {"format: 2"})
         flotilla(self.cluster, *compress)
         self.assert_whole()

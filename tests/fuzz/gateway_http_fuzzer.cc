@@ -78,7 +78,7 @@ FLOTILLA_FUZZ(input) {
                           .request_timeout = std::chrono::milliseconds(5)};
   EventLoop loop;
   EmptyCluster cluster;
-  MemoryBudget memory(loop, settings.response_memory_bytes);
+  MemoryBudget memory(settings.response_memory_bytes);
   ClusterAuthenticator authenticator(loop, settings, cluster);
   SchemaService schemas(loop, cluster, {}, settings.request_timeout);
   const Services services{.loop = loop, .settings = settings, .backend = cluster, .schemas = schemas, .response_memory = memory};

@@ -27,7 +27,7 @@ Task<client::Result<TopicPointer>> ClusterBackend::Describe(Caller& caller, std:
 }
 
 Task<void> ClusterBackend::Read(Caller& caller, std::span<PartitionRead> reads, LongPoll poll) {
-  PartitionReader reader(loop_, cluster_, metadata_, caller, /*read_committed=*/true);
+  PartitionReader reader(loop_, cluster_, metadata_, caller, {.read_committed = true});
   const Task<void> read = poll.wait == Duration::zero() ? reader.ReadAvailable(reads, poll.bytes_max) : reader.Poll(reads, poll);
   co_await read;
 }

@@ -87,11 +87,12 @@ Task<client::Result<Bytes>> Cluster::CallRaw(Caller& caller, const RawRequest& r
   }
 }
 
+bool Cluster::has_level_9() const { return std::max(feature_level_, nodes_.feature_level()) >= 9; }
+
 Task<client::Error> Cluster::RequireLevel9(std::string feature, std::stop_token stop) {
-  constexpr int32_t kLevel = 9;
-  if (feature_level_ >= kLevel) co_return client::Error();
+  if (has_level_9()) co_return client::Error();
   const client::Error error = co_await CheckServerInfo(stop);
-  if (!error.ok() || feature_level_ >= kLevel) co_return error;
+  if (!error.ok() || has_level_9()) co_return error;
   co_return client::Error(client::ErrorCode::kFailedPrecondition, kUnsupportedReason, client::Retry::kNever,
                           feature + " needs feature level 9; upgrade all nodes, then run `flotilla cluster upgrade`");
 }

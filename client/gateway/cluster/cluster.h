@@ -50,9 +50,16 @@ class Cluster {
   // Waits until the cluster is initialized and can act for the gateway's clients, and logs why it is not. Fails after `stop`, and for
   // errors that waiting does not fix.
   Task<client::Error> Connect(std::stop_token stop);
+  // Instead of Connect: takes over what `connected` has learned. Its thread calls this, before this one's loop runs.
+  void ConnectLike(const Cluster& connected) {
+    id_ = connected.id_;
+    feature_level_ = connected.feature_level_;
+  }
   // The cluster's UUID, after Connect.
   const std::string& id() const { return id_; }
   NodePool& nodes() { return nodes_; }
+  // Follows an upgrade within about a second.
+  bool has_level_9() const;
   // UNSUPPORTED, naming `feature`, below feature level 9. Older nodes would ignore its fields.
   Task<client::Error> RequireLevel9(std::string feature, std::stop_token stop);
 

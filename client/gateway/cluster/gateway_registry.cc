@@ -8,7 +8,6 @@
 
 #include "client/cpp/coordination.h"
 #include "flotilla/v1/coordination.pb.h"
-#include "storage/base/crc32c.h"
 #include "storage/base/text.h"
 
 namespace flotilla::gateway {
@@ -28,13 +27,6 @@ std::string RegistryKey(std::string_view prefix, int32_t broker_id) { return std
 
 // 0: the text is not a positive number.
 int32_t ParseRegistryNumber(std::string_view text) { return std::max(ParseNumber<int32_t>(text).value_or(0), 0); }
-
-// SplitMix64's finalizer. All versions of the gateway should compute the same value.
-uint64_t Mix(uint64_t value) {
-  value = (value ^ (value >> 30)) * 0xbf58476d1ce4e5b9;
-  value = (value ^ (value >> 27)) * 0x94d049bb133111eb;
-  return value ^ (value >> 31);
-}
 
 }  // namespace
 
@@ -69,7 +61,8 @@ Task<client::Error> GatewayRegistry::Register(std::stop_token stop) {
   }
 }
 
-Task<void> GatewayRegistry::Maintain(std::stop_token stop) {
+Task<void> GatewayRegistry::Maintain(std::stop_token stop, std::function<void()> on_refresh) {
+  on_refresh_ = std::move(on_refresh);
   Caller caller = Caller::Gateway(stop);
   TaskGroup monitor_tasks(loop_);
   while (true) {
@@ -77,22 +70,13 @@ Task<void> GatewayRegistry::Maintain(std::stop_token stop) {
     const bool running = co_await Sleep(loop_, kRefreshInterval, stop);
     if (!running) break;
     const client::Error error = co_await Refresh(caller);
+    on_refresh_();
     LOG_IF(WARNING, !error.ok() && !stop.stop_requested() && log_limiter_.Allow(std::string(error.reason())))
         << "cannot refresh the list of gateways: " << error;
   }
   for (auto& row : monitors_) row.second.stop.request_stop();
   co_await monitor_tasks.Join();
   co_await Deregister();
-}
-
-// Rendezvous hashing.
-const GatewayInfo& GatewayRegistry::Pick(std::string_view name, int32_t partition, std::string_view rack) const {
-  const uint64_t key = Mix(uint64_t{crc32c::Value(name)} << 32 | static_cast<uint32_t>(partition));
-  const auto score = [key, rack](const GatewayInfo& gateway) {
-    return std::pair(!rack.empty() && gateway.rack == rack, Mix(key ^ Mix(static_cast<uint64_t>(gateway.broker_id))));
-  };
-  return *std::max_element(live_.begin(), live_.end(),
-                           [&score](const GatewayInfo& a, const GatewayInfo& b) { return score(a) < score(b); });
 }
 
 Task<client::Error> GatewayRegistry::ClaimBrokerId(Caller& caller) {
@@ -262,6 +246,7 @@ void GatewayRegistry::UpdateLive() {
   LOG_IF(INFO, gateways != live_) << "the live gateways changed: count=" << gateways.size();
   live_changed_ = live_changed_ || gateways != live_;
   live_ = std::move(gateways);
+  if (on_refresh_) on_refresh_();
 }
 
 }  // namespace flotilla::gateway

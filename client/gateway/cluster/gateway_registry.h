@@ -12,6 +12,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <optional>
 #include <stop_token>
@@ -20,18 +21,10 @@
 #include <vector>
 
 #include "client/gateway/cluster/cluster.h"
+#include "client/gateway/cluster/live_gateways.h"
 #include "client/gateway/net/port_monitor.h"
-#include "deploy/service/address.h"
 
 namespace flotilla::gateway {
-
-struct GatewayInfo {
-  int32_t broker_id = 0;
-  config::Address address;
-  std::string rack;
-
-  bool operator==(const GatewayInfo&) const = default;
-};
 
 // Parses the value of a live key. Nothing: it does not begin with an address.
 std::optional<GatewayInfo> ParseRegistration(int32_t broker_id, const std::string& value);
@@ -44,17 +37,12 @@ class GatewayRegistry {
 
   // Registers this gateway and reads the others. Retries transient errors until `stop`.
   Task<client::Error> Register(std::stop_token stop);
-  // Renews the registration and refreshes live() until `stop`, then deregisters. The last list stays in use while the cluster is down.
-  Task<void> Maintain(std::stop_token stop);
+  // Renews the registration and refreshes gateways() until `stop`, then deregisters. The last list stays in use while the cluster is down.
+  // Calls `on_refresh` whenever gateways() may have changed.
+  Task<void> Maintain(std::stop_token stop, std::function<void()> on_refresh);
 
   const GatewayInfo& self() const { return self_; }
-  // By broker id; always includes this gateway. The reference is valid until the next co_await.
-  const std::vector<GatewayInfo>& live() const { return live_; }
-  // The gateway that clients should use for a partition or a group. Gateways with the same list agree, and a change of the list moves
-  // only the keys of the gateway that came or went. Any gateway can serve any key. One in `rack` is chosen if there is any.
-  const GatewayInfo& Pick(std::string_view name, int32_t partition, std::string_view rack = {}) const;
-  // Never decreases, and grows within a refresh interval after Pick has changed.
-  int32_t epoch() const { return epoch_; }
+  LiveGateways gateways() const { return {self_, live_, epoch_}; }
 
  private:
   using Entries = std::map<int32_t, std::string>;  // values by broker id
@@ -87,6 +75,7 @@ class GatewayRegistry {
   std::vector<GatewayInfo> live_;
   bool live_changed_ = true;  // since this gateway last raised the epoch
   int32_t epoch_ = 0;
+  std::function<void()> on_refresh_;
   LogLimiter log_limiter_;
 };
 

@@ -13,5 +13,9 @@ inline constexpr size_t kCallItemsMax = 1'000;
 inline constexpr size_t kProduceCallBytesMax = (size_t{8} << 20) - 512;
 // The fields around each further batch.
 inline constexpr size_t kProduceItemOverheadBytes = 80;
+// Produce calls of up to this size that a connection queues in one turn of its loop are joined, up to this many.
+inline constexpr size_t kJoinedCallBytesMax = size_t{32} << 10;
+inline constexpr size_t kJoinedCallsMax = 16;
+static_assert(kJoinedCallsMax * (kJoinedCallBytesMax + kProduceItemOverheadBytes) <= kProduceCallBytesMax);
 
 }  // namespace flotilla::gateway

@@ -1,6 +1,7 @@
 #include "client/gateway/cluster/metadata_cache.h"
 
 #include <algorithm>
+#include <functional>
 #include <set>
 #include <utility>
 
@@ -104,6 +105,11 @@ bool MetadataCache::IsOffline(const std::string& topic, int32_t partition) const
 }
 
 void MetadataCache::Invalidate(const std::string& name, int64_t metadata_version) {
+  Expire(name, metadata_version);
+  for (MetadataCache* sibling : siblings_) sibling->loop_.Post(std::bind_front(&MetadataCache::Expire, sibling, name, metadata_version));
+}
+
+void MetadataCache::Expire(const std::string& name, int64_t metadata_version) {
   min_version_ = std::max(min_version_, metadata_version);
   if (const auto entry = entries_.find(name); entry != entries_.end()) entry->second.fresh_until = loop_.Now();
 }

@@ -49,6 +49,8 @@ class MetadataCache {
 
   // Call after creating, changing or deleting a topic, with the response's metadata version. Later answers include the change.
   void Invalidate(const std::string& name, int64_t metadata_version);
+  // Invalidate also reaches `sibling`, the cache of another loop. It outlives the calls.
+  void AddSibling(MetadataCache& sibling) { siblings_.push_back(&sibling); }
 
  private:
   struct Election {
@@ -64,6 +66,7 @@ class MetadataCache {
   TopicPointer Cached(const v1::TopicRef& topic) const;
   TopicPointer Store(v1::TopicMetadata topic, int64_t metadata_version);
   void TrackElections(Entry& entry) const;
+  void Expire(const std::string& name, int64_t metadata_version);
   void EvictUnused();
 
   EventLoop& loop_;
@@ -71,6 +74,7 @@ class MetadataCache {
   LaggingReplicas lagging_replicas_;
   std::map<std::string, Entry> entries_;      // by name
   std::map<std::string, std::string> names_;  // by topic id
+  std::vector<MetadataCache*> siblings_;
   int64_t min_version_ = 0;
   MonotonicTime next_eviction_;
 };

@@ -53,14 +53,14 @@ client::Error FailoverError(const std::string& address) {
                        address + ": the node stopped responding");
 }
 
-Task<void> NodePool::Monitor(std::stop_token stop) {
+Task<void> NodePool::Monitor(std::stop_token stop, bool is_primary) {
   TaskGroup probes(loop_);
   while (!stop.stop_requested()) {
     for (const std::string& address : view().Addresses()) {
-      if (!nodes_[address].probing) probes.Spawn(Probe(address, stop));
+      if (!nodes_[address].probing) probes.Spawn(Probe(address, stop, is_primary));
     }
     co_await Sleep(loop_, kProbeInterval, stop);
-    if (AnyResponsive()) StartDiscovery();
+    if (is_primary && AnyResponsive()) StartDiscovery();
   }
   co_await probes.Join();
 }
@@ -126,7 +126,7 @@ bool NodePool::IsCurrent(const std::string& address, const std::shared_ptr<clien
   return std::ranges::count(nodes_[address].connections, connection) > 0;
 }
 
-Task<void> NodePool::Probe(std::string address, std::stop_token stop) {
+Task<void> NodePool::Probe(std::string address, std::stop_token stop, bool logs) {
   Node& node = nodes_[address];
   RawRequest request;
   request.method = "/flotilla.v1.ClusterService/GetServerInfo";
@@ -137,15 +137,19 @@ Task<void> NodePool::Probe(std::string address, std::stop_token stop) {
   node.probing = false;
   if (stop.stop_requested()) co_return;
 
+  v1::GetServerInfoResponse info;
+  if (response.ok() && info.ParseFromArray(response->data(), static_cast<int>(response->size()))) {
+    feature_level_ = std::max(feature_level_, info.feature_level());
+  }
   const client::Error& error = response.error();
   const bool timed_out = error.code() == client::ErrorCode::kDeadlineExceeded;
   const bool responsive = !timed_out && error.code() != client::ErrorCode::kUnavailable;
-  if (std::exchange(node.responsive, responsive) != responsive) {
+  if (std::exchange(node.responsive, responsive) != responsive && logs) {
     LOG_IF(INFO, responsive) << "node responds again: address=" << address;
     LOG_IF(WARNING, !responsive) << "node does not respond: address=" << address << " error=" << error;
   }
   const bool rejected = error.code() == client::ErrorCode::kUnauthenticated;
-  LOG_IF(ERROR, rejected && !node.rejects_credentials)
+  LOG_IF(ERROR, logs && rejected && !node.rejects_credentials)
       << "node rejects the gateway's credentials: address=" << address << " error=" << error;
   node.rejects_credentials = rejected;
   if (timed_out && AnyResponsive()) std::exchange(node.failover, std::stop_source()).request_stop();

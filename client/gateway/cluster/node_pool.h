@@ -32,8 +32,10 @@ class NodePool {
   NodePool(EventLoop& loop, client::Client& client, std::string own_rack = "")
       : loop_(loop), client_(&client), racks_(std::move(own_rack)) {}
 
-  // Probes every node once a second until `stop`.
-  Task<void> Monitor(std::stop_token stop);
+  // Probes every node once a second until `stop`. Of the pools that share a client, only the primary one logs and discovers nodes.
+  Task<void> Monitor(std::stop_token stop, bool is_primary);
+  // The highest that a probe has seen.
+  int32_t feature_level() const { return feature_level_; }
   bool AnyResponsive() const;
   // True if every node that responds rejects the gateway's credentials.
   bool CredentialsRejected() const;
@@ -67,7 +69,7 @@ class NodePool {
     bool probing = false;
   };
 
-  Task<void> Probe(std::string address, std::stop_token stop);
+  Task<void> Probe(std::string address, std::stop_token stop, bool logs);
   bool IsResponsive(const std::string& address) const;
   void StartDiscovery();
 
@@ -75,6 +77,7 @@ class NodePool {
   client::Client* client_;  // never null
   NodeRacks racks_;
   std::map<std::string, Node> nodes_;
+  int32_t feature_level_ = 0;
 };
 
 client::Error CancelledError();

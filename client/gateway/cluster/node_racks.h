@@ -1,12 +1,15 @@
-// The racks of the nodes, and the bytes that the gateway exchanges with those in its own rack and in others. Event loop thread only.
+// The racks of the nodes, and the bytes that the gateway exchanges with those in its own rack and in others. Event loop thread only,
+// except that any thread may read the counts.
 #pragma once
 
 #include <algorithm>
+#include <atomic>
 #include <cstdint>
 #include <string>
 #include <string_view>
 #include <utility>
 
+#include "client/gateway/cluster/live_gateways.h"
 #include "flotilla/v1/cluster.pb.h"
 
 namespace flotilla::gateway {
@@ -14,8 +17,8 @@ namespace flotilla::gateway {
 class NodeRacks {
  public:
   struct ByteCounts {
-    uint64_t local = 0;
-    uint64_t remote = 0;
+    std::atomic<uint64_t> local = 0;
+    std::atomic<uint64_t> remote = 0;
   };
 
   explicit NodeRacks(std::string own_rack) : own_rack_(std::move(own_rack)) {}
@@ -25,21 +28,24 @@ class NodeRacks {
     if (!metadata.nodes().empty()) nodes_ = metadata.nodes();
   }
 
-  // The rack of the preferred leader, which an election does not change. "": unknown. Valid until the next Learn.
-  std::string_view Of(const v1::Partition& partition) const {
+  // Of the preferred leader, which an election does not change. Valid until the next Learn.
+  Location Of(const v1::Partition& partition) const {
     if (partition.replicas().empty()) return {};
     const auto node = std::ranges::find(nodes_, partition.replicas(0).node_id(), &v1::Node::node_id);
-    return node == nodes_.end() ? std::string_view() : node->rack();
+    if (node == nodes_.end()) return {};
+    std::string_view host = std::string_view(node->client_address()).substr(0, node->client_address().rfind(':'));
+    if (host.starts_with('[')) host = host.substr(1, host.size() - 2);
+    return {.rack = node->rack(), .host = host};
   }
 
   void CountProduced(const std::string& address, uint64_t bytes) { CounterOf(address, produced_) += bytes; }
   void CountFetched(const std::string& address, uint64_t bytes) { CounterOf(address, fetched_) += bytes; }
-  ByteCounts produced() const { return produced_; }
-  ByteCounts fetched() const { return fetched_; }
+  const ByteCounts& produced() const { return produced_; }
+  const ByteCounts& fetched() const { return fetched_; }
 
  private:
   // An address that no node advertises has no rack.
-  uint64_t& CounterOf(const std::string& address, ByteCounts& counts) const {
+  std::atomic<uint64_t>& CounterOf(const std::string& address, ByteCounts& counts) const {
     const auto node = std::ranges::find(nodes_, address, &v1::Node::client_address);
     return (node == nodes_.end() ? own_rack_.empty() : node->rack() == own_rack_) ? counts.local : counts.remote;
   }

@@ -29,15 +29,16 @@ struct FetchCall {
 
 int32_t ByteLimit(size_t bytes) { return static_cast<int32_t>(std::clamp<size_t>(bytes, 1, INT32_MAX)); }
 
-RawRequest EncodeFetchCall(const FetchCall& call, bool read_committed) {
+RawRequest EncodeFetchCall(const FetchCall& call, const ReadOptions& options) {
   v1::FetchRequest request;
-  request.set_isolation_level(read_committed ? v1::ISOLATION_LEVEL_READ_COMMITTED : v1::ISOLATION_LEVEL_READ_UNCOMMITTED);
+  request.set_isolation_level(options.read_committed ? v1::ISOLATION_LEVEL_READ_COMMITTED : v1::ISOLATION_LEVEL_READ_UNCOMMITTED);
   request.set_min_bytes(ByteLimit(call.limits.bytes_min));
   request.set_max_bytes(ByteLimit(call.limits.bytes_max));
   request.set_max_wait_ms(static_cast<int32_t>(std::chrono::ceil<std::chrono::milliseconds>(call.limits.wait).count()));
   request.set_receive_bytes_max(client::ReceiveBytesMax({}));
   request.add_accepted_codecs(v1::CODEC_LZ4);
   request.add_accepted_codecs(v1::CODEC_ZSTD);
+  if (options.kafka_batches) request.add_accepted_codecs(v1::CODEC_KAFKA);
   for (const PartitionRead* read : call.reads) {
     v1::FetchPartition& partition = *request.add_partitions();
     partition.mutable_topic()->set_name(std::string(read->topic));
@@ -114,13 +115,8 @@ std::vector<FetchCall> CallsPerTopic(const FetchCall& call) {
 // Calls that run concurrently. The first to end a long poll, or to return records, limits how long the others may take.
 class ConcurrentFetchCalls {
  public:
-  ConcurrentFetchCalls(EventLoop& loop, Cluster& cluster, Caller& caller, bool read_committed)
-      : loop_(loop),
-        cluster_(cluster),
-        read_committed_(read_committed),
-        client_(caller),
-        caller_(caller),
-        on_stop_(caller.stop, RequestStop{&cancel_}) {
+  ConcurrentFetchCalls(EventLoop& loop, Cluster& cluster, Caller& caller, const ReadOptions& options)
+      : loop_(loop), cluster_(cluster), options_(options), client_(caller), caller_(caller), on_stop_(caller.stop, RequestStop{&cancel_}) {
     caller_.stop = cancel_.get_token();
   }
 
@@ -137,7 +133,7 @@ class ConcurrentFetchCalls {
 
  private:
   Task<void> RunOne(FetchCall call) {
-    const RawRequest request = EncodeFetchCall(call, read_committed_);
+    const RawRequest request = EncodeFetchCall(call, options_);
     const CallOptions options{.timeout = kFetchCallTimeout, .wait = call.limits.wait, .address = call.address};
     Caller& caller = caller_;
     const client::Result<Bytes> response = co_await cluster_.CallRaw(caller, request, options);
@@ -168,7 +164,7 @@ class ConcurrentFetchCalls {
 
   EventLoop& loop_;
   Cluster& cluster_;
-  const bool read_committed_;
+  const ReadOptions options_;
   Caller& client_;
   Caller caller_;  // the client, cancelled by `cancel_`
   std::stop_source cancel_;
@@ -194,7 +190,7 @@ Task<void> PartitionReader::ReadAvailable(std::span<PartitionRead> reads, size_t
     group.address = address;
     group.reads.push_back(&read);
   }
-  ConcurrentFetchCalls calls(loop_, cluster_, caller_, read_committed_);
+  ConcurrentFetchCalls calls(loop_, cluster_, caller_, options_);
   const LongPoll limits{.bytes_max = bytes_max};
   const Task<void> run = calls.Run(CallsForGroups(leaders, limits));
   co_await run;
@@ -210,7 +206,7 @@ Task<void> PartitionReader::Poll(std::span<PartitionRead> reads, LongPoll poll) 
   FetchCall& group = node[address];
   group.address = address;
   for (PartitionRead& read : reads) group.reads.push_back(&read);
-  ConcurrentFetchCalls calls(loop_, cluster_, caller_, read_committed_);
+  ConcurrentFetchCalls calls(loop_, cluster_, caller_, options_);
   const Task<void> run = calls.Run(CallsForGroups(node, poll));
   co_await run;
   const Task<void> learn = metadata_.LearnLeaders(calls.hints(), caller_.stop);

@@ -43,11 +43,18 @@ struct LongPoll {
   Duration wait = Duration::zero();
 };
 
+struct ReadOptions {
+  // False: also the records of open and aborted transactions are read.
+  bool read_committed = false;
+  // Batches may have the codec kKafka.
+  bool kafka_batches = false;
+};
+
 class PartitionReader {
  public:
-  // The references outlive the reader. Without `read_committed` it also reads the records of open and aborted transactions.
-  PartitionReader(EventLoop& loop, Cluster& cluster, MetadataCache& metadata, Caller& caller, bool read_committed)
-      : loop_(loop), cluster_(cluster), metadata_(metadata), caller_(caller), read_committed_(read_committed) {}
+  // The references outlive the reader.
+  PartitionReader(EventLoop& loop, Cluster& cluster, MetadataCache& metadata, Caller& caller, const ReadOptions& options)
+      : loop_(loop), cluster_(cluster), metadata_(metadata), caller_(caller), options_(options) {}
 
   // Reads what is there, with one concurrent call per leader. Once a call has returned records, a slow node's call is soon cancelled.
   Task<void> ReadAvailable(std::span<PartitionRead> reads, size_t bytes_max);
@@ -59,7 +66,7 @@ class PartitionReader {
   Cluster& cluster_;
   MetadataCache& metadata_;
   Caller& caller_;
-  const bool read_committed_;
+  const ReadOptions options_;
 };
 
 }  // namespace flotilla::gateway

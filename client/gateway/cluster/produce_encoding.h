@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -26,7 +27,10 @@ struct ProduceCall {
   std::vector<ProduceItem> items;
 };
 
-// The pieces of the message.
-std::vector<Bytes> EncodeProduceCall(int64_t correlation_id, const ProduceCall& call);
+// Whether two small calls can be one request. They have the same single partition, so that neither waits for another leader.
+bool CanJoin(const ProduceCall& first, const ProduceCall& next);
+
+// The pieces of one message with the items of all `calls`, which can be joined.
+std::vector<Bytes> EncodeProduceCalls(int64_t correlation_id, std::span<const ProduceCall* const> calls);
 
 }  // namespace flotilla::gateway

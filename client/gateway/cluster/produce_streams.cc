@@ -3,6 +3,8 @@
 #include <optional>
 #include <vector>
 
+#include "client/gateway/cluster/limits.h"
+
 namespace flotilla::gateway {
 namespace {
 
@@ -32,16 +34,17 @@ class ProduceStreams::NodeStream : public std::enable_shared_from_this<NodeStrea
   }
   // A stream with replaced TLS keys stays in use while it has requests in flight, which a new stream could overtake.
   bool IsOpenFor(const Caller& caller) const {
-    return stream_ != nullptr && user_ == caller.user && (!pending_.empty() || nodes_.IsCurrent(address_, connection_));
+    return stream_ != nullptr && user_ == caller.user && (!is_idle() || nodes_.IsCurrent(address_, connection_));
   }
 
   // The stream is open. `call` outlives the task.
   Task<ProduceOutcome> Exchange(const ProduceCall& call, std::stop_token stop, MonotonicTime deadline) {
-    Pending pending(loop_, call.items.size());
-    const int64_t id = next_correlation_id_++;
-    pending_[id] = &pending;
-    idle_timer_.reset();
-    stream_->Write(EncodeProduceCall(id, call), /*more_follows=*/false);
+    Pending pending(loop_, call);
+    if (unsent_.empty())
+      loop_.Post([self = weak_from_this()] {
+        if (const auto alive = self.lock()) alive->Flush();
+      });
+    unsent_.push_back(&pending);
     co_await pending.done.Wait(stop, deadline);
     if (!pending.result.has_value()) Close(StreamClosed(address_, stop.stop_requested() ? "cancelled" : "a request timed out"));
     co_return std::move(*pending.result);
@@ -49,9 +52,9 @@ class ProduceStreams::NodeStream : public std::enable_shared_from_this<NodeStrea
 
  private:
   struct Pending {
-    Pending(EventLoop& loop, size_t item_count) : done(loop), items(item_count) {}
+    Pending(EventLoop& loop, const ProduceCall& queued) : done(loop), call(queued) {}
     Condition done;
-    size_t items;
+    const ProduceCall& call;
     std::optional<ProduceOutcome> result;
   };
 
@@ -81,6 +84,23 @@ class ProduceStreams::NodeStream : public std::enable_shared_from_this<NodeStrea
     const std::weak_ptr<NodeStream> target_;
   };
 
+  bool is_idle() const { return unsent_.empty() && in_flight_.empty(); }
+
+  // A request costs both sides more than an item does.
+  void Flush() {
+    for (auto next = unsent_.begin(); next != unsent_.end();) {
+      const int64_t id = next_correlation_id_++;
+      std::vector<Pending*>& joined = in_flight_[id];
+      std::vector<const ProduceCall*> calls;
+      do {
+        calls.push_back(&(*next)->call);
+        joined.push_back(*next++);
+      } while (next != unsent_.end() && calls.size() < kJoinedCallsMax && CanJoin(*calls.front(), (*next)->call));
+      stream_->Write(EncodeProduceCalls(id, calls), /*more_follows=*/false);
+    }
+    unsent_.clear();
+  }
+
   void Receive(const Bytes& bytes) {
     if (stream_ == nullptr) return;
     v1::ProduceStreamResponse message;
@@ -93,20 +113,34 @@ class ProduceStreams::NodeStream : public std::enable_shared_from_this<NodeStrea
   }
 
   void Complete(v1::ProduceStreamResponse& message) {
-    const auto found = pending_.find(message.correlation_id());
-    if (found == pending_.end()) return;  // a heartbeat
-    Pending& pending = *found->second;
-    if (!message.has_error() && std::cmp_not_equal(message.response().results_size(), pending.items)) {
+    const auto found = in_flight_.find(message.correlation_id());
+    if (found == in_flight_.end()) return;  // a heartbeat
+    size_t items = 0;
+    for (const Pending* pending : found->second) items += pending->call.items.size();
+    if (!message.has_error() && std::cmp_not_equal(message.response().results_size(), items)) {
       return Close(StreamClosed(address_, "a response lacks results"));
     }
-    ProduceOutcome& outcome = pending.result.emplace();
-    outcome.throttle_ms = message.throttle_ms();
-    if (message.has_error()) outcome.error = client::Error::From(message.error());
-    else outcome.response.Swap(message.mutable_response());
-    for (const v1::LeaderHint& hint : outcome.response.leaders()) nodes_.view().Learn(hint);
-    pending.done.NotifyAll();
-    pending_.erase(found);
-    if (pending_.empty()) idle_timer_.emplace(loop_, loop_.Now() + kStreamIdleTimeout, [this] { Close(CancelledError()); });
+    for (const v1::LeaderHint& hint : message.response().leaders()) nodes_.view().Learn(hint);
+    int next_result = 0;
+    for (Pending* pending : found->second) {
+      ProduceOutcome& outcome = pending->result.emplace();
+      outcome.throttle_ms = message.throttle_ms();
+      if (message.has_error()) outcome.error = client::Error::From(message.error());
+      else outcome.results.resize(pending->call.items.size());
+      for (v1::ProduceResult& result : outcome.results) result.Swap(message.mutable_response()->mutable_results(next_result++));
+      pending->done.NotifyAll();
+    }
+    in_flight_.erase(found);
+    last_response_at_ = loop_.Now();
+    if (!idle_timer_) CloseIfIdle();
+  }
+
+  // The timer is not moved for each response, but set again when it expires.
+  void CloseIfIdle() {
+    const MonotonicTime now = loop_.Now();
+    const MonotonicTime deadline = (is_idle() ? last_response_at_ : now) + kStreamIdleTimeout;
+    if (now >= deadline) return Close(CancelledError());
+    idle_timer_.emplace(loop_, deadline, [this] { CloseIfIdle(); });
   }
 
   void End(const client::Error& error) {
@@ -120,11 +154,13 @@ class ProduceStreams::NodeStream : public std::enable_shared_from_this<NodeStrea
     std::exchange(stream_, nullptr)->Cancel();
     connection_.reset();
     idle_timer_.reset();
-    for (const auto& [id, pending] : pending_) {
-      pending->result.emplace().error = error;
-      pending->done.NotifyAll();
+    in_flight_[next_correlation_id_] = std::exchange(unsent_, {});
+    for (const auto& [id, joined] : std::exchange(in_flight_, {})) {
+      for (Pending* pending : joined) {
+        pending->result.emplace().error = error;
+        pending->done.NotifyAll();
+      }
     }
-    pending_.clear();
   }
 
   EventLoop& loop_;
@@ -134,7 +170,9 @@ class ProduceStreams::NodeStream : public std::enable_shared_from_this<NodeStrea
   std::shared_ptr<client::Connection> connection_;
   std::shared_ptr<client::Stream> stream_;  // null: closed
   int64_t next_correlation_id_ = 1;
-  std::map<int64_t, Pending*> pending_;  // by correlation id
+  std::vector<Pending*> unsent_;                        // until the end of the loop's turn
+  std::map<int64_t, std::vector<Pending*>> in_flight_;  // by correlation id
+  MonotonicTime last_response_at_;
   std::optional<Timer> idle_timer_;
   std::stop_callback<Failover> on_failover_;
 };

@@ -14,6 +14,7 @@
 #include <memory>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "client/gateway/cluster/caller.h"
 #include "client/gateway/cluster/node_pool.h"
@@ -25,7 +26,7 @@ struct ProduceOutcome {
   // Of the whole call.
   client::Error error;
   // Without an error: one result per item.
-  v1::ProduceResponse response;
+  std::vector<v1::ProduceResult> results;
   // The node has paused the stream for this long, because the user exceeded a quota.
   int32_t throttle_ms = 0;
 };

@@ -145,7 +145,8 @@ class HttpConnection {
     const client::Error refusal = co_await services_.router.Admit(head, stop_);
     if (!refusal.ok()) co_return stop_.stop_requested() ? ShuttingDown(client::Retry::kSafe) : refusal;
     const size_t bytes = MemoryOfRequest(head, parser.framing().body_bytes.value_or(settings_.body_bytes_max), settings_);
-    std::optional<MemoryBudget::Reservation> reservation = co_await services_.request_memory.Reserve(bytes, stop_, deadline);
+    std::optional<MemoryBudget::Reservation> reservation =
+        co_await services_.request_memory.Reserve(services_.loop, bytes, stop_, deadline);
     if (stop_.stop_requested()) co_return ShuttingDown(client::Retry::kSafe);
     if (!reservation) co_return Overloaded("other requests use all request memory", "http.request_memory", settings_.request_memory_bytes);
     memory = std::move(*reservation);

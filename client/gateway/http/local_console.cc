@@ -56,7 +56,7 @@ class LocalConsole::State {
     const std::stop_source source;
     const std::stop_token stop = source.get_token();
     TaskGroup background(loop_);
-    background.Spawn(nodes_.Monitor(stop));
+    background.Spawn(nodes_.Monitor(stop, /*is_primary=*/true));
     background.Spawn(PollForStop(source));
     IssueLink();
     Listener& listener = *listener_;

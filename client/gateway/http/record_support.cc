@@ -9,10 +9,8 @@ namespace flotilla::gateway::web {
 
 Task<client::Result<MemoryBudget::Reservation>> ReserveResponseMemory(const Services& services, size_t bytes, std::stop_token stop) {
   MemoryBudget& budget = services.response_memory;
-  if (!budget.has_waiters() && bytes <= budget.free_bytes()) co_return budget.Take(bytes);
-
   const MonotonicTime deadline = services.loop.Now() + services.settings.request_timeout;
-  std::optional<MemoryBudget::Reservation> reservation = co_await budget.Reserve(bytes, stop, deadline);
+  std::optional<MemoryBudget::Reservation> reservation = co_await budget.Reserve(services.loop, bytes, stop, deadline);
   if (reservation) co_return std::move(*reservation);
   if (stop.stop_requested()) co_return CancelledError();
   co_return Overloaded("the memory for responses is in use", "http.response_memory", services.settings.response_memory_bytes);

@@ -16,8 +16,8 @@ std::string ConnectionLimitResponse(size_t connections_max) {
 
 struct Server::State {
   State(EventLoop& loop, const Settings& settings, Backend& backend, SchemaService& schemas, Authenticator& authenticator)
-      : request_memory(loop, SharedRequestMemory(settings)),
-        response_memory(loop, settings.response_memory_bytes),
+      : request_memory(SharedRequestMemory(settings)),
+        response_memory(settings.response_memory_bytes),
         services{.loop = loop, .settings = settings, .backend = backend, .schemas = schemas, .response_memory = response_memory},
         router(services, authenticator),
         connections{

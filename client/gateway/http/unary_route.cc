@@ -164,7 +164,8 @@ client::Error ResponseMemoryFull(const Settings& settings) {
 // A call reserves nothing while it waits, because the size of its response is unknown and a long poll would hold the memory idle.
 Task<client::Error> AwaitResponseMemory(const Services& services, std::stop_token stop) {
   const MonotonicTime deadline = services.loop.Now() + services.settings.request_timeout;
-  const std::optional<MemoryBudget::Reservation> probe = co_await services.response_memory.Reserve(kSmallResponseBytes, stop, deadline);
+  const std::optional<MemoryBudget::Reservation> probe =
+      co_await services.response_memory.Reserve(services.loop, kSmallResponseBytes, stop, deadline);
   co_return probe ? client::Error() : ResponseMemoryFull(services.settings);
 }
 

@@ -41,7 +41,7 @@ void Context::LogWarning(const std::string& event, std::string_view cause) {
 
 void LogClientEvent(ListenerState& listener, const ConnectionState& connection, std::string_view client_id, const std::string& event,
                     std::string_view cause) {
-  if (!listener.log_limiter.Allow(connection.peer.host + Escaped(client_id) + event)) return;
+  if (!listener.shared.log_limiter.Allow(connection.peer.host + Escaped(client_id) + event)) return;
   LOG(WARNING) << event << (cause.empty() ? std::string() : " cause=" + Escaped(cause)) << "; client=" << config::ToString(connection.peer)
                << " client_id=" << Escaped(client_id)
                << " software=" << (connection.client_software.empty() ? "unknown" : connection.client_software)

@@ -11,12 +11,14 @@
 #include <utility>
 
 #include "client/gateway/cluster/cluster.h"
-#include "client/gateway/cluster/gateway_registry.h"
+#include "client/gateway/cluster/live_gateways.h"
 #include "client/gateway/cluster/metadata_cache.h"
 #include "client/gateway/cluster/produce_streams.h"
 #include "client/gateway/kafka/delayed_request_filter.h"
 #include "client/gateway/kafka/fetch_read_ahead.h"
+#include "client/gateway/kafka/limits.h"
 #include "client/gateway/kafka/oldest_batches.h"
+#include "client/gateway/kafka/request_metrics.h"
 #include "client/gateway/kafka/sasl_state.h"
 #include "client/gateway/kafka/settings.h"
 #include "client/gateway/kafka/wire/codec.h"
@@ -24,6 +26,7 @@
 #include "client/gateway/kafka/wire/limits.h"
 #include "client/gateway/net/logging.h"
 #include "client/gateway/net/memory_budget.h"
+#include "client/gateway/net/workers.h"
 
 namespace flotilla::gateway {
 class SchemaService;
@@ -31,26 +34,25 @@ class SchemaService;
 
 namespace flotilla::gateway::kafka {
 
-// The parts of the gateway that outlive the Kafka listener.
+// The parts of one event loop that outlive its connections.
 struct Services {
   EventLoop& loop;
   const Settings& settings;
   Cluster& cluster;
   MetadataCache& metadata;
-  const GatewayRegistry& gateways;
+  const LiveGateways& gateways;
   SchemaService& schemas;
 };
 
-// Shared by all connections.
-struct ListenerState {
-  explicit ListenerState(const Services& parts)
-      : services(parts),
-        request_memory(parts.loop, parts.settings.request_memory_bytes),
-        decompression_memory(parts.loop, wire::kRequestDecompressedBytesMax + parts.settings.request_memory_bytes / 2),
-        response_memory(parts.loop, parts.settings.response_memory_bytes),
-        log_limiter(parts.loop.clock()) {}
+// Shared by the connections of all event loops. Any thread.
+struct SharedState {
+  // `clock` outlives the state.
+  SharedState(const Settings& settings, const Clock& clock)
+      : request_memory(settings.request_memory_bytes),
+        decompression_memory(wire::kRequestDecompressedBytesMax + settings.request_memory_bytes / 2),
+        response_memory(settings.response_memory_bytes),
+        log_limiter(clock) {}
 
-  const Services services;
   MemoryBudget request_memory;
   // For what Produce requests grow by when they are decompressed. They wait for it while they hold request memory, so it is a budget of
   // its own. It holds the worst case of one request, and the actual growth of those in flight.
@@ -58,6 +60,17 @@ struct ListenerState {
   MemoryBudget response_memory;
   LogLimiter log_limiter;
   ReadAheadCounters read_ahead;
+  RequestMetrics metrics;
+};
+
+// Shared by the connections of one event loop.
+struct ListenerState {
+  // `state` outlives this.
+  ListenerState(const Services& parts, SharedState& state) : services(parts), shared(state), workers(parts.loop, kWorkersPerLoop) {}
+
+  const Services services;
+  SharedState& shared;
+  Workers workers;
 };
 
 struct Principal {
@@ -67,6 +80,9 @@ struct Principal {
 
 // Shared by the requests of one connection.
 struct ConnectionState {
+  // It sends no name, and is the only current client whose ApiVersions request has this version.
+  bool is_kafkajs() const { return api_versions_version == 2; }
+
   config::Address peer;
   // Set by a client certificate or a SASL handler. It applies from the next request on.
   std::optional<Principal> principal;
@@ -115,11 +131,12 @@ class Context {
   Caller& caller() { return caller_; }
 
   EventLoop& loop() { return listener_.services.loop; }
+  Workers& workers() { return listener_.workers; }
   const Settings& settings() const { return listener_.services.settings; }
   Cluster& cluster() { return listener_.services.cluster; }
   MetadataCache& metadata() { return listener_.services.metadata; }
   SchemaService& schemas() { return listener_.services.schemas; }
-  const GatewayRegistry& gateways() const { return listener_.services.gateways; }
+  const LiveGateways& gateways() const { return listener_.services.gateways; }
   // The broker id of the gateway that clients see as the partition's leader.
   int32_t LeaderOf(std::string_view topic, const v1::Partition& partition) {
     return gateways().Pick(topic, partition.partition(), cluster().nodes().racks().Of(partition)).broker_id;
@@ -137,19 +154,19 @@ class Context {
   void AllowNextProduce() const { allow_next_(); }
   // Accounts for a large response while it is built; the session accounts for every encoded response. A later call replaces the amount.
   // It never waits, so that slow readers cannot block other clients: a handler sizes its response by free_response_bytes().
-  void HoldResponseMemory(size_t bytes) { reply_.memory = listener_.response_memory.Take(bytes); }
-  size_t free_response_bytes() const { return listener_.response_memory.free_bytes(); }
-  size_t used_response_bytes() const { return listener_.response_memory.used_bytes(); }
+  void HoldResponseMemory(size_t bytes) { reply_.memory = listener_.shared.response_memory.Take(bytes); }
+  size_t free_response_bytes() const { return listener_.shared.response_memory.free_bytes(); }
+  size_t used_response_bytes() const { return listener_.shared.response_memory.used_bytes(); }
   // For a response that lists items of unknown size: call AdmitResponseItem before each item, and AddResponseBytes with its size.
   // kNone: the item may be added. INVALID_REQUEST: the response has its maximum size. `retriable`: the response memory is exhausted.
   wire::ErrorCode AdmitResponseItem(wire::ErrorCode retriable);
   void AddResponseBytes(size_t bytes);
-  // Waits until the request may decompress its batches. Shrink the reservation to the actual growth. Nothing: the wait was cancelled.
-  Task<std::optional<MemoryBudget::Reservation>> ReserveDecompressionMemory() {
-    return listener_.decompression_memory.Reserve(wire::kRequestDecompressedBytesMax, caller_.stop);
+  // Waits until the request may decompress `bytes`. Shrink the reservation to the actual growth. Nothing: the wait was cancelled.
+  Task<std::optional<MemoryBudget::Reservation>> ReserveDecompressionMemory(size_t bytes) {
+    return listener_.shared.decompression_memory.Reserve(loop(), bytes, caller_.stop);
   }
   // Accounts for what a request has grown by in transcoding. It never waits; new requests wait while the budget is exceeded.
-  MemoryBudget::Reservation TakeRequestMemory(size_t bytes) { return listener_.request_memory.Take(bytes); }
+  MemoryBudget::Reservation TakeRequestMemory(size_t bytes) { return listener_.shared.request_memory.Take(bytes); }
 
   // The handler's response is not sent, as for acks=0.
   void SuppressResponse() { reply_.suppressed = true; }

@@ -52,6 +52,8 @@ class DelayedRequestFilter {
   bool Admit(std::string_view transactional_id, TransactionStep step, const std::vector<Fingerprint>& items, const ProducerState& current);
   // The client is known to have reached `state`, as when a request of this connection has led to it.
   void Advance(std::string_view transactional_id, const ProducerState& state);
+  // The last such state. The default: none.
+  const ProducerState& Reached(std::string_view transactional_id) { return EntryOf(transactional_id).reached; }
 
  private:
   struct Entry {

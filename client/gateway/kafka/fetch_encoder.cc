@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "client/gateway/kafka/limits.h"
+#include "client/gateway/kafka/transcoding.h"
 
 namespace flotilla::gateway::kafka {
 
@@ -14,7 +15,7 @@ Task<Result<wire::FetchedRecords>> FetchEncoder::Encode(PartitionRead& read) {
   }
   bool may_be_aborted = false;
   if (options_.read_committed && read.advances() && read.result.batches.empty()) may_be_aborted = co_await AcceptsTransactions(read.topic);
-  Result<wire::FetchedRecords> transcoded = Transcode(read, may_be_aborted);
+  Result<wire::FetchedRecords> transcoded = co_await Transcode(read, may_be_aborted);
   read.result.batches.clear();
   read.result.bytes = Bytes();
   if (transcoded.ok()) {
@@ -33,14 +34,20 @@ Task<bool> FetchEncoder::AcceptsTransactions(std::string_view topic) {
   co_return !found.ok() || HasSetting(**found, "transactions", "true");
 }
 
-Result<wire::FetchedRecords> FetchEncoder::Transcode(const PartitionRead& read, bool may_be_aborted) const {
-  if (!read.advances() || bytes_ >= options_.bytes_max) return wire::FetchedRecords{.next_offset = read.offset};
-  return wire::TranscodeFetched(read.result.batches, {.fetch_offset = read.offset,
-                                                      .end_offset = read.result.next_offset,
-                                                      .bytes_max = options_.bytes_max - bytes_,
-                                                      .at_least_one = bytes_ == 0,
-                                                      .compress_lz4 = options_.compression == FetchCompression::kLz4,
-                                                      .may_be_aborted = may_be_aborted});
+Task<Result<wire::FetchedRecords>> FetchEncoder::Transcode(const PartitionRead& read, bool may_be_aborted) {
+  Result<wire::FetchedRecords> transcoded = wire::FetchedRecords{.next_offset = read.offset};
+  if (!read.advances() || bytes_ >= options_.bytes_max) co_return std::move(transcoded);
+  const wire::FetchOptions options{.fetch_offset = read.offset,
+                                   .end_offset = read.result.next_offset,
+                                   .bytes_max = options_.bytes_max - bytes_,
+                                   .at_least_one = bytes_ == 0,
+                                   .compress_lz4 = options_.compression == FetchCompression::kLz4,
+                                   .may_be_aborted = may_be_aborted,
+                                   .stored_compression_max = options_.stored_compression_max};
+  const Task<void> work = RunTranscoding(workers_, wire::ExpectedKafkaBytes(read.result.batches, options),
+                                         [&] { transcoded = wire::TranscodeFetched(read.result.batches, options); });
+  co_await work;
+  co_return std::move(transcoded);
 }
 
 }  // namespace flotilla::gateway::kafka

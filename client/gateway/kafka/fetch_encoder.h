@@ -8,6 +8,7 @@
 #include "client/gateway/cluster/partition_reads.h"
 #include "client/gateway/kafka/settings.h"
 #include "client/gateway/kafka/wire/fetch_records.h"
+#include "client/gateway/net/workers.h"
 
 namespace flotilla::gateway::kafka {
 
@@ -18,13 +19,14 @@ class FetchEncoder {
     // The records that the response already has.
     size_t initial_bytes = 0;
     FetchCompression compression = FetchCompression::kNone;
+    kafka_batch::Compression stored_compression_max = kafka_batch::Compression::kNone;
     bool read_committed = false;
     std::stop_token stop;
   };
 
-  // `loop` and `metadata` outlive the encoder.
-  FetchEncoder(EventLoop& loop, MetadataCache& metadata, Options options)
-      : loop_(loop), metadata_(metadata), options_(std::move(options)), bytes_(options_.initial_bytes) {}
+  // The references outlive the encoder.
+  FetchEncoder(EventLoop& loop, Workers& workers, MetadataCache& metadata, Options options)
+      : loop_(loop), workers_(workers), metadata_(metadata), options_(std::move(options)), bytes_(options_.initial_bytes) {}
 
   // Releases the batches of `read`, and keeps the rest of its result. A read that failed has no records. `read` outlives the task.
   // CORRUPT_MESSAGE: a batch is malformed.
@@ -34,9 +36,10 @@ class FetchEncoder {
 
  private:
   Task<bool> AcceptsTransactions(std::string_view topic);
-  Result<wire::FetchedRecords> Transcode(const PartitionRead& read, bool may_be_aborted) const;
+  Task<Result<wire::FetchedRecords>> Transcode(const PartitionRead& read, bool may_be_aborted);
 
   EventLoop& loop_;
+  Workers& workers_;
   MetadataCache& metadata_;
   const Options options_;
   size_t bytes_;

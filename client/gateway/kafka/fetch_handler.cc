@@ -27,6 +27,14 @@ namespace {
 constexpr int32_t kInitialFetchEpoch = 0;
 constexpr int32_t kFinalFetchEpoch = -1;
 
+// The last of Kafka's codecs that the client gets. KafkaJS has only gzip built in.
+kafka_batch::Compression StoredCompressionMax(Context& context) {
+  constexpr int16_t kFirstZstdFetchVersion = 10;
+  if (context.settings().fetch_compression != FetchCompression::kProducer) return kafka_batch::Compression::kNone;
+  if (context.connection().is_kafkajs()) return kafka_batch::Compression::kGzip;
+  return context.version() < kFirstZstdFetchVersion ? kafka_batch::Compression::kLz4 : kafka_batch::Compression::kZstd;
+}
+
 class FetchOperation {
  public:
   // The arguments outlive the operation.
@@ -97,7 +105,8 @@ class FetchOperation {
 
   // A partition with prefetched records is read too, without records. That checks the user's grants and the partition's offsets.
   Task<void> Read() {
-    PartitionReader reader(context_.loop(), context_.cluster(), context_.metadata(), context_.caller(), read_committed());
+    PartitionReader reader(context_.loop(), context_.cluster(), context_.metadata(), context_.caller(),
+                           {.read_committed = read_committed(), .kafka_batches = true});
     const std::span<PartitionRead> reads(reads_);
     const MonotonicTime wait_end = context_.loop().Now() + plan_.poll.wait;
     for (size_t i = 0; i < reads_.size(); ++i) {
@@ -139,10 +148,11 @@ class FetchOperation {
   // ---- Encoding
 
   Task<void> Encode() {
-    FetchEncoder encoder(context_.loop(), context_.metadata(),
+    FetchEncoder encoder(context_.loop(), context_.workers(), context_.metadata(),
                          {.bytes_max = plan_.bytes_max,
                           .initial_bytes = PrefetchedBytes(),
                           .compression = context_.settings().fetch_compression,
+                          .stored_compression_max = StoredCompressionMax(context_),
                           .read_committed = read_committed(),
                           .stop = context_.caller().stop});
     for (size_t i = 0; i < reads_.size(); ++i) {
@@ -218,7 +228,8 @@ class FetchOperation {
             .offset = offset,
             .partition_max_bytes = partitions_[index].request->partition_max_bytes,
             .max_bytes = request_.max_bytes,
-            .isolation_level = request_.isolation_level};
+            .isolation_level = request_.isolation_level,
+            .stored_compression_max = StoredCompressionMax(context_)};
   }
 
   Task<void> TakeReadAhead() {

@@ -56,13 +56,16 @@ Task<void> ReadAhead::Read(std::vector<FetchKey> keys, FetchPlan plan, Caller ca
   const std::span<PartitionRead> all(reads);
   const size_t bytes_max = plan.bytes_max;
   const MemoryBudget::Reservation in_flight = dependencies_.memory.Take(ReadBytesMax(all, bytes_max));
-  const bool read_committed = !keys.empty() && keys.front().isolation_level == wire::kReadCommitted;  // all are of one request
-  PartitionReader reader(dependencies_.loop, dependencies_.cluster, dependencies_.metadata, caller, read_committed);
+  const FetchKey any = keys.empty() ? FetchKey() : keys.front();  // all are of one request
+  const bool read_committed = any.isolation_level == wire::kReadCommitted;
+  PartitionReader reader(dependencies_.loop, dependencies_.cluster, dependencies_.metadata, caller,
+                         {.read_committed = read_committed, .kafka_batches = true});
   co_await reader.ReadAvailable(all, bytes_max);
 
-  FetchEncoder encoder(dependencies_.loop, dependencies_.metadata,
+  FetchEncoder encoder(dependencies_.loop, dependencies_.workers, dependencies_.metadata,
                        {.bytes_max = bytes_max,
                         .compression = dependencies_.settings.fetch_compression,
+                        .stored_compression_max = any.stored_compression_max,
                         .read_committed = read_committed,
                         .stop = caller.stop});
   std::map<FetchKey, PrefetchedRecords> records;

@@ -5,6 +5,7 @@
 // read before the request arrived: the handler must ask the nodes again, as the client's user, and check IsCurrent.
 #pragma once
 
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <map>
@@ -19,6 +20,7 @@
 #include "client/gateway/kafka/settings.h"
 #include "client/gateway/kafka/wire/fetch_records.h"
 #include "client/gateway/net/memory_budget.h"
+#include "client/gateway/net/workers.h"
 
 namespace flotilla::gateway::kafka {
 
@@ -32,6 +34,7 @@ struct FetchKey {
   int32_t partition_max_bytes = 0;
   int32_t max_bytes = 0;
   int8_t isolation_level = 0;
+  kafka_batch::Compression stored_compression_max = kafka_batch::Compression::kNone;
 };
 
 struct PrefetchedRecords {
@@ -43,10 +46,10 @@ struct PrefetchedRecords {
   wire::FetchedRecords transcoded;
 };
 
-// Of all connections.
+// Of all connections. Any thread.
 struct ReadAheadCounters {
-  uint64_t read_bytes = 0;
-  uint64_t used_bytes = 0;
+  std::atomic<uint64_t> read_bytes = 0;
+  std::atomic<uint64_t> used_bytes = 0;
 };
 
 class ReadAhead {
@@ -57,6 +60,7 @@ class ReadAhead {
     const Settings& settings;
     Cluster& cluster;
     MetadataCache& metadata;
+    Workers& workers;
     MemoryBudget& memory;
     ReadAheadCounters& counters;
   };

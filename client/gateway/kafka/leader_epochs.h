@@ -1,6 +1,6 @@
 // Leader epochs, by which consumers detect that an unsafe recovery has truncated a log (KIP-320). Event loop thread only.
 //
-// A fetched batch has the Raft term in which it was appended. Metadata has the partition's term plus GatewayRegistry::epoch(), because some
+// A fetched batch has the Raft term in which it was appended. Metadata has the partition's term plus LiveGateways::epoch(), because some
 // clients follow a new leader only if its epoch is larger. Both grow in small steps, except at an unsafe recovery.
 #pragma once
 

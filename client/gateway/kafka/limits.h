@@ -56,6 +56,11 @@ inline constexpr size_t kConnectionTransactionalIdsMax = 1'024;
 inline constexpr size_t kRefusedItemsMax = 16;
 // How long a request that may be delayed waits for the close of its connection, if its client would not retry a refusal.
 inline constexpr Duration kDelayedRequestHold = std::chrono::milliseconds(100);
+// A worker transcodes records of at least this size, after decompression. Less takes the event loop under a millisecond.
+inline constexpr size_t kWorkerBytesMin = size_t{1} << 20;
+inline constexpr size_t kWorkersPerLoop = 2;
+// A Produce request may first decompress to this multiple of its compressed batches. One that needs more is transcoded again.
+inline constexpr size_t kExpectedCompressionRatioMax = 16;
 // A handler yields to other connections after it has transcoded this many bytes.
 inline constexpr size_t kTranscodedBytesPerYield = size_t{1} << 20;
 

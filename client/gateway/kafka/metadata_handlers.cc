@@ -85,7 +85,7 @@ class MetadataOperation {
       co_await context_.metadata().lagging_replicas().Refresh(context_.caller().stop);
     }
     // There is no suspension until the topics are added, so every leader is among the brokers.
-    const GatewayRegistry& gateways = context_.gateways();
+    const LiveGateways& gateways = context_.gateways();
     for (const GatewayInfo& gateway : gateways.live()) {
       response_.brokers.push_back(
           {.node_id = gateway.broker_id, .host = gateway.address.host, .port = gateway.address.port, .rack = RackOf(gateway)});

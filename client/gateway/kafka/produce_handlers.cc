@@ -16,6 +16,7 @@
 #include "client/gateway/kafka/offsets_topic.h"
 #include "client/gateway/kafka/topic_creation.h"
 #include "client/gateway/kafka/transaction_calls.h"
+#include "client/gateway/kafka/transcoding.h"
 #include "client/gateway/kafka/wire/produce_records.h"
 #include "client/gateway/schemas/validation.h"
 
@@ -77,13 +78,24 @@ void SetValidationError(const ValidationResult& verdict, wire::ProduceResponsePa
   SetBatchError({.message = std::string(verdict.error.message()), .record_index = verdict.record_index}, result);
 }
 
-bool HasCompressedBatch(const wire::ProduceRequest& request) {
+struct ProducedBytes {
+  size_t plain = 0;
+  size_t compressed = 0;
+};
+
+ProducedBytes CountProducedBytes(const wire::ProduceRequest& request) {
+  ProducedBytes bytes;
   for (const wire::ProduceRequestTopic& topic : request.topic_data) {
     for (const wire::ProduceRequestPartition& partition : topic.partition_data) {
-      if (wire::IsCompressedBatch(partition.records.view())) return true;
+      (wire::IsCompressedBatch(partition.records.view()) ? bytes.compressed : bytes.plain) += partition.records.size();
     }
   }
-  return false;
+  return bytes;
+}
+
+bool IsTooLarge(const wire::ProduceResult& result) {
+  const auto* error = std::get_if<wire::BatchError>(&result);
+  return error != nullptr && error->code == wire::ErrorCode::kMessageTooLarge;
 }
 
 class ProduceOperation {
@@ -93,15 +105,10 @@ class ProduceOperation {
       : context_(context), request_(request), transactional_(!request.transactional_id.value_or("").empty()) {}
 
   Task<wire::ProduceResponse> Run() {
-    MemoryBudget::Reservation decompressed;
-    if (HasCompressedBatch(request_)) {
-      Context& context = context_;
-      std::optional<MemoryBudget::Reservation> reserved = co_await context.ReserveDecompressionMemory();
-      if (!reserved.has_value()) co_return std::move(response_);  // the session drops the response of a cancelled request
-      decompressed = std::move(*reserved);
-    }
-    co_await Transcode();
-    decompressed.ShrinkTo(grown_bytes_);
+    std::optional<MemoryBudget::Reservation> decompressed = co_await Transcode();
+    if (!decompressed.has_value()) co_return std::move(response_);  // the session drops the response of a cancelled request
+    AddBatches();
+    decompressed->ShrinkTo(grown_bytes_);
     const MemoryBudget::Reservation growth = context_.TakeRequestMemory(grown_bytes_);
     co_await ApplyTopicSettings();
     if (transactional_ && !batches_.empty()) {
@@ -134,34 +141,59 @@ class ProduceOperation {
     std::vector<wire::ProduceResponsePartition*> results;  // one per item
   };
 
-  Task<void> Transcode() {
-    EventLoop& loop = context_.loop();
-    response_.responses.reserve(request_.topic_data.size());  // the batches refer to their results
-    size_t next_yield = kTranscodedBytesPerYield;
-    size_t received_bytes = 0;
+  // Sets `transcoded_`, and returns the memory for its growth. Nothing: the request was cancelled.
+  Task<std::optional<MemoryBudget::Reservation>> Transcode() {
+    Context& context = context_;
+    const wire::ProduceOptions options{
+        .api_version = context.version(), .transactional = transactional_, .nodes_store_kafka_batches = context.cluster().has_level_9()};
+    const ProducedBytes bytes = CountProducedBytes(request_);
+    size_t budget = std::min(bytes.compressed * kExpectedCompressionRatioMax, wire::kRequestDecompressedBytesMax);
+    for (;; budget = wire::kRequestDecompressedBytesMax) {
+      MemoryBudget::Reservation memory;
+      if (budget > 0) {
+        std::optional<MemoryBudget::Reservation> reserved = co_await context.ReserveDecompressionMemory(budget);
+        if (!reserved.has_value()) co_return std::nullopt;
+        memory = std::move(*reserved);
+      }
+      const Task<void> work =
+          RunTranscoding(context.workers(), bytes.plain + budget, [&] { TranscodeAll(options, {.bytes_left = budget}); });
+      co_await work;
+      const bool may_need_more = budget > 0 && budget < wire::kRequestDecompressedBytesMax && std::ranges::any_of(transcoded_, IsTooLarge);
+      if (!may_need_more) co_return std::move(memory);
+      transcoded_.clear();
+    }
+  }
+
+  // May run on a worker.
+  void TranscodeAll(const wire::ProduceOptions& options, wire::DecompressionBudget budget) {
     for (const wire::ProduceRequestTopic& topic : request_.topic_data) {
-      wire::ProduceResponseTopic& results = response_.responses.emplace_back();
-      results.name = topic.name;
-      results.partition_responses.reserve(topic.partition_data.size());
+      if (CheckRequest(topic.name) != wire::ErrorCode::kNone) continue;
       for (const wire::ProduceRequestPartition& partition : topic.partition_data) {
-        const size_t transcoded_bytes = received_bytes + wire::kRequestDecompressedBytesMax - decompression_.bytes_left;
-        if (transcoded_bytes >= next_yield) {
-          next_yield = transcoded_bytes + kTranscodedBytesPerYield;
-          co_await Yield(loop);
-        }
-        AddBatch(topic.name, partition, results.partition_responses.emplace_back());
-        received_bytes += partition.records.size();
+        transcoded_.push_back(wire::TranscodeProduced(partition.records.view(), options, budget));
       }
     }
   }
 
-  void AddBatch(const std::string& topic, const wire::ProduceRequestPartition& partition, wire::ProduceResponsePartition& result) {
-    result.index = partition.index;
-    result.base_offset = -1;
-    result.error_code = CheckRequest(topic);
-    if (result.error_code != wire::ErrorCode::kNone) return;
-    const wire::ProduceOptions options{.api_version = context_.version(), .transactional = transactional_};
-    wire::ProduceResult transcoded = wire::TranscodeProduced(partition.records.view(), options, decompression_);
+  void AddBatches() {
+    response_.responses.reserve(request_.topic_data.size());  // the batches refer to their results
+    auto transcoded = transcoded_.begin();
+    for (const wire::ProduceRequestTopic& topic : request_.topic_data) {
+      wire::ProduceResponseTopic& results = response_.responses.emplace_back();
+      results.name = topic.name;
+      results.partition_responses.reserve(topic.partition_data.size());
+      const wire::ErrorCode error_code = CheckRequest(topic.name);
+      for (const wire::ProduceRequestPartition& partition : topic.partition_data) {
+        wire::ProduceResponsePartition& result = results.partition_responses.emplace_back();
+        result.index = partition.index;
+        result.base_offset = -1;
+        result.error_code = error_code;
+        if (error_code == wire::ErrorCode::kNone) AddBatch(topic.name, partition, std::move(*transcoded++), result);
+      }
+    }
+  }
+
+  void AddBatch(const std::string& topic, const wire::ProduceRequestPartition& partition, wire::ProduceResult transcoded,
+                wire::ProduceResponsePartition& result) {
     if (const auto* error = std::get_if<wire::BatchError>(&transcoded)) return SetBatchError(*error, result);
     auto& batch = std::get<wire::ProducedBatch>(transcoded);
     if (batch.content.size() > kProduceCallBytesMax) {
@@ -283,25 +315,24 @@ class ProduceOperation {
     response_.throttle_time_ms = std::max({response_.throttle_time_ms, outcome.throttle_ms, ToThrottleTimeMs(context_.caller())});
     const std::span<wire::ProduceResponsePartition* const> results(node_call.results);
     for (size_t i = 0; i < results.size(); ++i) {
-      SetResult(outcome, static_cast<int>(i), *results[i]);
+      SetResult(outcome, i, *results[i]);
       TrackResult(topic, ids[i], *results[i]);
-      if (IsEmptyOffsetsTopic(topic, ErrorOfItem(outcome, static_cast<int>(i))))
-        results[i]->error_code = wire::ErrorCode::kInvalidTopicException;
+      if (IsEmptyOffsetsTopic(topic, ErrorOfItem(outcome, i))) results[i]->error_code = wire::ErrorCode::kInvalidTopicException;
     }
     if (transactional_ && ErrorOfItem(outcome, 0).reason() == "TRANSACTIONS_DISABLED") co_await PrepareRetry(topic, results);
     if (append_time_topics_.contains(topic)) co_return;
     for (wire::ProduceResponsePartition* result : results) result->log_append_time_ms = -1;
   }
 
-  static client::Error ErrorOfItem(const ProduceOutcome& outcome, int index) {
-    if (!outcome.error.ok() || !outcome.response.results(index).has_error()) return outcome.error;
-    return client::Error::From(outcome.response.results(index).error());
+  static client::Error ErrorOfItem(const ProduceOutcome& outcome, size_t index) {
+    if (!outcome.error.ok() || !outcome.results[index].has_error()) return outcome.error;
+    return client::Error::From(outcome.results[index].error());
   }
 
-  static void SetResult(const ProduceOutcome& outcome, int index, wire::ProduceResponsePartition& result) {
+  static void SetResult(const ProduceOutcome& outcome, size_t index, wire::ProduceResponsePartition& result) {
     if (const client::Error error = ErrorOfItem(outcome, index); !error.ok()) return SetProduceError(error, result);
     result.log_start_offset = 0;  // the nodes do not report it, and clients use it only with UNKNOWN_PRODUCER_ID
-    for (const v1::Placement& placement : outcome.response.results(index).placements()) {
+    for (const v1::Placement& placement : outcome.results[index].placements()) {
       result.base_offset = placement.base_offset();
       if (placement.append_timestamp_ms() != 0) result.log_append_time_ms = placement.append_timestamp_ms();
     }
@@ -324,7 +355,7 @@ class ProduceOperation {
   const bool transactional_;
   int64_t transaction_id_ = 0;
   wire::ProduceResponse response_;
-  wire::DecompressionBudget decompression_;
+  std::vector<wire::ProduceResult> transcoded_;  // of the topics that pass CheckRequest
   std::vector<Batch> batches_;
   std::set<std::string> append_time_topics_;  // only they report the append time
   size_t grown_bytes_ = 0;                    // by transcoding, mostly from a better codec than LZ4

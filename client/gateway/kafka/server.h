@@ -5,22 +5,22 @@
 #include <utility>
 
 #include "client/gateway/kafka/dispatch_table.h"
-#include "client/gateway/kafka/request_metrics.h"
 #include "client/gateway/net/listener.h"
 
 namespace flotilla::gateway::kafka {
 
 class Server final : public Protocol {
  public:
-  Server(const Services& services, DispatchTable table) : state_(services), table_(std::move(table)) {}
+  // `shared` outlives the server.
+  Server(const Services& services, SharedState& shared, DispatchTable table) : state_(services, shared), table_(std::move(table)) {}
 
   Task<void> Serve(Socket& socket, std::stop_token stop) override;
-  void Collect(http::MetricWriter& writer) const;
 
  private:
   ListenerState state_;
   const DispatchTable table_;
-  RequestMetrics metrics_;
 };
+
+void CollectMetrics(const SharedState& state, http::MetricWriter& writer);
 
 }  // namespace flotilla::gateway::kafka

@@ -44,11 +44,11 @@ size_t SizeOf(const wire::Buffers& buffers) {
 
 }  // namespace
 
-Session::Session(ListenerState& listener, const DispatchTable& table, RequestMetrics& metrics, Socket& socket)
+Session::Session(ListenerState& listener, const DispatchTable& table, Socket& socket)
     : listener_(listener),
       loop_(listener.services.loop),
       table_(table),
-      metrics_(metrics),
+      metrics_(listener.shared.metrics),
       socket_(socket),
       connection_{.peer = socket.peer(),
                   .produce_streams = ProduceStreams(loop_, listener.services.cluster.nodes()),
@@ -56,8 +56,9 @@ Session::Session(ListenerState& listener, const DispatchTable& table, RequestMet
                                            .settings = listener.services.settings,
                                            .cluster = listener.services.cluster,
                                            .metadata = listener.services.metadata,
-                                           .memory = listener.response_memory,
-                                           .counters = listener.read_ahead})},
+                                           .workers = listener.workers,
+                                           .memory = listener.shared.response_memory,
+                                           .counters = listener.shared.read_ahead})},
       authentication_deadline_(loop_.Now() + kAuthenticationTimeout),
       last_active_(loop_.Now()),
       request_ended_(loop_) {
@@ -122,8 +123,8 @@ Task<std::optional<Session::Frame>> Session::ReadFrame() {
   Frame frame;
   const bool budgeted = size > kUnbudgetedRequestBytesMax && !MustAuthenticate();
   if (budgeted) {
-    MemoryBudget& budget = listener_.request_memory;
-    std::optional<MemoryBudget::Reservation> reservation = co_await budget.Reserve(size, stop);
+    MemoryBudget& budget = listener_.shared.request_memory;
+    std::optional<MemoryBudget::Reservation> reservation = co_await budget.Reserve(loop_, size, stop);
     if (!reservation.has_value()) co_return std::nullopt;
     frame.memory = std::move(*reservation);
   }
@@ -178,7 +179,7 @@ Task<IoStatus> Session::ReadBody(std::span<char> unfilled, bool budgeted) {
   while (!unfilled.empty()) {
     const MonotonicTime now = loop_.Now();
     // The last attempt does not wait. It finds the bytes that arrived while the event loop was busy.
-    const bool last_attempt = now >= deadline || (stalled && budgeted && listener_.request_memory.has_waiters());
+    const bool last_attempt = now >= deadline || (stalled && budgeted && listener_.shared.request_memory.has_waiters());
     const MonotonicTime wait_end = last_attempt ? now : std::min(deadline, now + kRequestStallTimeout);
     const ReadResult result = co_await socket_.ReadSome(unfilled, stop, wait_end);
     stalled = result.status == IoStatus::kTimedOut && !last_attempt;
@@ -212,13 +213,21 @@ Task<void> Session::Process(Frame frame) {
     reply.close_reason = "malformed request header: " + std::string(request.status().message());
   }
   frame = Frame();  // the response may have to wait for a slow reader
+  slot->handled = true;
 
   while (slot != in_flight_.begin()) {
     co_await turn.Wait();
   }
-  co_await Respond(reply);
+  // Pipelined Produce requests are often acknowledged together, and one system call then writes their responses.
+  const auto next = std::next(slot);
+  const bool is_pipelined = slot->allows_next && next != in_flight_.end();
+  if (is_pipelined && !next->handled) {
+    co_await Yield(loop_);
+  }
+  const bool more_follows = is_pipelined && next->handled && reply.close_reason.empty();
+  co_await Respond(reply, more_follows);
   last_active_ = loop_.Now();
-  if (api != nullptr) metrics_.latencies[api->name].Record(last_active_ - received_at);
+  if (api != nullptr) metrics_.latencies.at(api->name).Record(last_active_ - received_at);
 
   in_flight_.pop_front();
   in_flight_bytes_ -= size;
@@ -249,11 +258,12 @@ Task<void> Session::Handle(const wire::RequestFrame& request, Slot slot, Reply& 
   else reply.client_id = context.client_id();
 }
 
-Task<void> Session::Respond(Reply& reply) {
+Task<void> Session::Respond(Reply& reply, bool more_follows) {
   if (reply.frame.empty() && !reply.suppressed) writable_ = false;
-  if (writable_ && !reply.frame.empty()) {
-    metrics_.sent_bytes += SizeOf(reply.frame);
-    const Task<IoStatus> write = socket_.Write(std::move(reply.frame), draining_.get_token(), kWriteStallTimeout);
+  if (writable_) std::ranges::move(reply.frame, std::back_inserter(unwritten_));
+  if (!unwritten_.empty() && !more_follows) {
+    metrics_.sent_bytes += SizeOf(unwritten_);
+    const Task<IoStatus> write = socket_.Write(std::exchange(unwritten_, {}), draining_.get_token(), kWriteStallTimeout);
     const IoStatus status = co_await write;
     if (status == IoStatus::kTimedOut) ReportError("", "the client does not read its responses");
     if (status == IoStatus::kClosed) writable_ = false;  // the requests that the client sent before it closed still count

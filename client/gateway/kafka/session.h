@@ -17,7 +17,6 @@
 #include <string_view>
 
 #include "client/gateway/kafka/dispatch_table.h"
-#include "client/gateway/kafka/request_metrics.h"
 #include "client/gateway/net/socket.h"
 
 namespace flotilla::gateway::kafka {
@@ -25,7 +24,7 @@ namespace flotilla::gateway::kafka {
 class Session {
  public:
   // The arguments outlive the session.
-  Session(ListenerState& listener, const DispatchTable& table, RequestMetrics& metrics, Socket& socket);
+  Session(ListenerState& listener, const DispatchTable& table, Socket& socket);
 
   // Serves the connection until it ends. After `stop`, those two requests that have started are still answered. At most once.
   Task<void> Run(std::stop_token stop);
@@ -39,6 +38,7 @@ class Session {
     explicit InFlight(EventLoop& loop) : turn(loop) {}
     Condition turn;
     bool allows_next = false;
+    bool handled = false;
   };
   using Slot = std::list<InFlight>::iterator;
   struct StopAccepting {
@@ -57,7 +57,7 @@ class Session {
 
   Task<void> Process(Frame frame);
   Task<void> Handle(const wire::RequestFrame& request, Slot slot, Reply& reply);
-  Task<void> Respond(Reply& reply);
+  Task<void> Respond(Reply& reply, bool more_follows);
   Status Admit(wire::ApiKey key);
   bool MayStart(Slot slot, bool is_produce);
   std::function<void()> AllowNextCallback(Slot slot, bool is_produce);
@@ -79,6 +79,7 @@ class Session {
 
   std::list<InFlight> in_flight_;  // in request order
   size_t in_flight_bytes_ = 0;
+  wire::Buffers unwritten_;  // responses that are written together with the next one
   Condition request_ended_;
 
   std::stop_source reading_;   // stops reading, and cancels requests other than Produce and OffsetCommit

@@ -8,14 +8,14 @@
 
 namespace flotilla::gateway::kafka {
 
-enum class FetchCompression : uint8_t { kNone, kLz4 };
+enum class FetchCompression : uint8_t { kNone, kLz4, kProducer };
 
 struct Settings {
   // False: a client has to authenticate, with SASL or a certificate.
   bool allow_anonymous = true;
   // False: the nodes cannot authenticate clients, so all clients are anonymous.
   bool cluster_uses_tls = false;
-  FetchCompression fetch_compression = FetchCompression::kNone;
+  FetchCompression fetch_compression = FetchCompression::kProducer;
 
   bool auto_create_topics = true;
   int32_t default_partitions = 1;

@@ -31,9 +31,8 @@ client::Error CheckProducer(const TransactionalRequest& request, const v1::Trans
 
 // librdkafka neither sends nor purges a refused batch once it aborts, and waits for the transaction timeout. KafkaJS fails the request.
 bool RetriesRefusal(Context& context) {
-  constexpr int16_t kKafkaJsApiVersionsVersion = 2;
   const ConnectionState& connection = context.connection();
-  if (connection.api_versions_version == kKafkaJsApiVersionsVersion) return false;
+  if (connection.is_kafkajs()) return false;
   const std::string& software = connection.client_software;
   const bool is_librdkafka = software.find("rdkafka") != std::string::npos || software.find("confluent-kafka") != std::string::npos;
   return !is_librdkafka || context.header().api_key != wire::ApiKey::kProduce;

@@ -1,5 +1,6 @@
 // The requests that a producer sends to its transaction coordinator: InitProducerId, AddPartitionsToTxn, AddOffsetsToTxn and EndTxn.
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <utility>
 
@@ -32,6 +33,19 @@ TransactionalRequest ToTransactionalRequest(const Request& request, TransactionS
           .producer_epoch = request.producer_epoch,
           .step = step};
 }
+
+// The state that the connection's client has reached, if that is of the request's producer. The request belongs to no earlier transaction.
+// A call on condition of this state therefore needs no read before it.
+std::optional<ProducerState> ReachedState(Context& context, const TransactionalRequest& request) {
+  if (!IsValidTransactionalId(request.transactional_id)) return std::nullopt;
+  const ProducerState& reached = context.connection().delayed_requests.Reached(request.transactional_id);
+  const bool is_same_producer =
+      reached.producer_id > 0 && reached.producer_id == request.producer_id && reached.epoch == request.producer_epoch;
+  return is_same_producer ? std::optional(reached) : std::nullopt;
+}
+
+// Another attempt would take as long again.
+bool IsTransient(const client::Error& error) { return !error.ok() && error.retry() != client::Retry::kNever; }
 
 // ---- InitProducerId
 
@@ -102,22 +116,36 @@ Task<wire::InitProducerIdResponse> HandleInitProducerId(Context& context, const 
 
 // ---- AddPartitionsToTxn and AddOffsetsToTxn
 
+// The arguments outlive the task.
+Task<client::Result<ProducerState>> BeginAfter(Context& context, const std::string& transactional_id, const ProducerState& previous) {
+  v1::BeginRequest call;
+  call.set_transactional_id(transactional_id);
+  call.set_producer_id(previous.producer_id);
+  call.set_producer_epoch(previous.epoch);
+  call.set_previous_transaction_id(previous.transaction_id);
+  v1::BeginResponse begun;
+  const client::Error error = co_await context.Call(call, begun);
+  if (!error.ok()) co_return error;
+  co_return ToProducerState(begun.producer());
+}
+
 // Partitions and groups enlist themselves at their first write, so these requests only have to begin the transaction. The arguments
 // outlive the task.
 Task<client::Error> BeginUnlessOpen(Context& context, const TransactionalRequest& request) {
+  if (const std::optional<ProducerState> reached = ReachedState(context, request); reached && !reached->open) {
+    const ProducerState& previous = *reached;
+    const client::Result<ProducerState> begun = co_await BeginAfter(context, request.transactional_id, previous);
+    const bool is_next = begun.ok() && begun->open && begun->transaction_count == previous.transaction_count + 1;
+    if (is_next) context.connection().delayed_requests.Advance(request.transactional_id, *begun);
+    if (is_next || IsTransient(begun.error())) co_return begun.error();
+  }
   const client::Result<ProducerState> current = co_await AdmitTransactionalRequest(context, request);
   if (!current.ok()) co_return current.error();
   ProducerState state = *current;
   if (!state.open) {
-    v1::BeginRequest call;
-    call.set_transactional_id(request.transactional_id);
-    call.set_producer_id(state.producer_id);
-    call.set_producer_epoch(state.epoch);
-    call.set_previous_transaction_id(state.transaction_id);
-    v1::BeginResponse begun;
-    const client::Error error = co_await context.Call(call, begun);
-    if (!error.ok()) co_return error;
-    state = ToProducerState(begun.producer());
+    const client::Result<ProducerState> begun = co_await BeginAfter(context, request.transactional_id, state);
+    if (!begun.ok()) co_return begun.error();
+    state = *begun;
   }
   context.connection().delayed_requests.Advance(request.transactional_id, state);
   co_return client::Error();
@@ -150,21 +178,34 @@ Task<wire::AddOffsetsToTxnResponse> HandleAddOffsetsToTxn(Context& context, cons
 
 // ---- EndTxn
 
+// True: it has the requested outcome, and is still the producer's last transaction. The arguments outlive the task.
+Task<client::Result<bool>> EndTransactionOf(Context& context, const wire::EndTxnRequest& request, const ProducerState& state) {
+  v1::EndRequest call;
+  call.set_transactional_id(request.transactional_id);
+  call.set_transaction_id(state.transaction_id);
+  call.set_commit(request.committed);
+  v1::EndResponse ended;
+  const client::Error error = co_await context.Call(call, ended);
+  if (!error.ok()) co_return error;
+  const bool is_last = ended.producer().transaction_id() == state.transaction_id && ended.producer().producer_epoch() == state.epoch;
+  if (is_last) context.connection().delayed_requests.Advance(request.transactional_id, ToProducerState(ended.producer()));
+  co_return is_last;
+}
+
 // The transaction may have ended already: Flink repeats a commit after it has restored a checkpoint. The arguments outlive the task.
 Task<client::Error> EndLastTransaction(Context& context, const wire::EndTxnRequest& request) {
   TransactionalRequest end = ToTransactionalRequest(request, TransactionStep::kEnd);
   end.items.push_back(FingerprintOf("EndTxn", request.committed ? "commit" : "abort"));
+  if (const std::optional<ProducerState> reached = ReachedState(context, end); reached && reached->open) {
+    const ProducerState& open = *reached;
+    const client::Result<bool> is_last = co_await EndTransactionOf(context, request, open);
+    if ((is_last.ok() && *is_last) || IsTransient(is_last.error())) co_return is_last.error();
+  }
   const client::Result<ProducerState> current = co_await AdmitTransactionalRequest(context, end);
   if (!current.ok()) co_return current.error();
-  v1::EndRequest call;
-  call.set_transactional_id(request.transactional_id);
-  call.set_transaction_id(current->transaction_id);
-  call.set_commit(request.committed);
-  v1::EndResponse ended;
-  const client::Error error = co_await context.Call(call, ended);
-  if (error.ok() && ended.producer().transaction_id() == current->transaction_id) {
-    context.connection().delayed_requests.Advance(request.transactional_id, ToProducerState(ended.producer()));
-  }
+  const ProducerState& state = *current;
+  const client::Result<bool> ended = co_await EndTransactionOf(context, request, state);
+  const client::Error error = ended.error();
   // The transaction timed out, or a new producer aborted it, between the two calls.
   if (current->open && error.reason() == "TRANSACTION_ENDED" && error.Metadata("abort_reason").value_or("REQUESTED") != "REQUESTED") {
     co_return client::Error(error.code(), client::reasons::kFenced, client::Retry::kNever, std::string(error.message()));

@@ -9,6 +9,7 @@
 
 // clang-format off
 // Boost 1.74 uses std::exchange without including <utility>, so these follow the standard headers.
+#include <boost/asio/dispatch.hpp>
 #include <boost/asio/executor_work_guard.hpp>
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/ip/tcp.hpp>
@@ -37,6 +38,8 @@ void EventLoop::Run() {
 void EventLoop::Stop() { state_->io.stop(); }
 
 void EventLoop::Post(std::function<void()> callback) { boost::asio::post(state_->io, std::move(callback)); }
+
+void EventLoop::Dispatch(std::function<void()> callback) { boost::asio::dispatch(state_->io, std::move(callback)); }
 
 void EventLoop::OnTerminationSignal(std::function<void()> callback) {
   state_->signals.emplace(state_->io, SIGTERM, SIGINT);

@@ -1,5 +1,5 @@
 // The event loop, with its timers, descriptors and DNS lookups. event_loop.cc is the only file that includes Boost.Asio.
-// Everything here runs on the thread that calls Run, except Post.
+// Everything here runs on the thread that calls Run, except Post and Dispatch.
 #pragma once
 
 #include <cstdint>
@@ -26,6 +26,8 @@ class EventLoop {
   void Stop();
   // Any thread. Callbacks run in the order in which they were posted, never inside this call.
   void Post(std::function<void()> callback);
+  // Any thread. Calls `callback` at once on the loop's own thread, and posts it from any other.
+  void Dispatch(std::function<void()> callback);
   // Calls `callback` for the first SIGTERM or SIGINT. A second signal terminates the process.
   void OnTerminationSignal(std::function<void()> callback);
 

@@ -12,6 +12,8 @@
 #include <system_error>
 #include <utility>
 
+#include "storage/base/crc32c.h"
+
 namespace flotilla::gateway {
 namespace {
 
@@ -91,12 +93,15 @@ Listener::Listener(EventLoop& loop, int fd, ListenerOptions options)
       options_(std::move(options)),
       ready_(loop),
       descriptor_(std::make_unique<Descriptor>(loop, fd, [this] { ready_.NotifyAll(); })),
-      connections_(loop),
+      connection_ended_(loop),
       log_limiter_(loop.clock()) {}
 
-Task<void> Listener::Run(Protocol& protocol, std::stop_token stop) {
+Task<void> Listener::Run(Protocol& protocol, std::stop_token stop) { return Run({{.loop = loop_, .protocol = protocol}}, std::move(stop)); }
+
+Task<void> Listener::Run(std::vector<ProtocolLoop> loops, std::stop_token stop) {
+  for (const ProtocolLoop& loop : loops) targets_.emplace_back(loop);
   while (!stop.stop_requested()) {
-    const int error = AcceptOne(protocol, stop);
+    const int error = AcceptOne();
     if (error == 0 || error == ECONNABORTED || error == EINTR) {
       co_await Yield(loop_);
     } else if (error == EAGAIN && descriptor_->Arm(Descriptor::Direction::kRead)) {
@@ -106,10 +111,13 @@ Task<void> Listener::Run(Protocol& protocol, std::stop_token stop) {
     }
   }
   descriptor_.reset();
-  co_await connections_.Join();
+  for (Target& target : targets_) target.loop.Dispatch(RequestStop{&target.stop});
+  while (connections_ > 0) {
+    co_await connection_ended_.Wait();
+  }
 }
 
-int Listener::AcceptOne(Protocol& protocol, const std::stop_token& stop) {
+int Listener::AcceptOne() {
   sockaddr_storage peer{};
   socklen_t length = sizeof(peer);
   const int fd = ::accept4(descriptor_->fd(), reinterpret_cast<sockaddr*>(&peer), &length, SOCK_NONBLOCK | SOCK_CLOEXEC);
@@ -119,7 +127,7 @@ int Listener::AcceptOne(Protocol& protocol, const std::stop_token& stop) {
         << "cannot accept a connection: listener=" << config::ToString(address()) << " error=" << std::generic_category().message(error);
     return error;
   }
-  if (connections_.size() >= options_.connections_max) {
+  if (connections_ >= options_.connections_max) {
     if (options_.tls == nullptr && !options_.rejection.empty()) SendLastBytes(fd, options_.rejection);
     ::close(fd);
     ++counters_.rejected;
@@ -128,14 +136,29 @@ int Listener::AcceptOne(Protocol& protocol, const std::stop_token& stop) {
     return 0;
   }
   SetConnectionOptions(fd);
-  connections_.Spawn(Serve(protocol, fd, AddressOf(peer, length), stop));
+  const config::Address client = AddressOf(peer, length);
+  // Round robin would give one loop every client's idle bootstrap connection, and the next its busy one.
+  Target& target = targets_[crc32c::Value(config::ToString(client)) % targets_.size()];
+  ++connections_;
+  target.loop.Dispatch([this, &target, fd, client] { target.connections.Spawn(ServeAndRelease(target, fd, client)); });
   return 0;
 }
 
-Task<void> Listener::Serve(Protocol& protocol, int fd, config::Address peer, std::stop_token stop) {
-  Socket socket(loop_, fd, std::move(peer));
-  const MonotonicTime first_byte_deadline = loop_.Now() + kFirstByteTimeout;
-  const MonotonicTime handshake_deadline = loop_.Now() + options_.handshake_timeout;
+Task<void> Listener::ServeAndRelease(Target& target, int fd, config::Address peer) {
+  const Task<void> serve = Serve(target, fd, std::move(peer));
+  co_await serve;
+  loop_.Dispatch([this] {
+    --connections_;
+    connection_ended_.NotifyAll();
+  });
+}
+
+Task<void> Listener::Serve(Target& target, int fd, config::Address peer) {
+  Protocol& protocol = target.protocol;
+  const std::stop_token stop = target.stop.get_token();
+  Socket socket(target.loop, fd, std::move(peer));
+  const MonotonicTime first_byte_deadline = target.loop.Now() + kFirstByteTimeout;
+  const MonotonicTime handshake_deadline = target.loop.Now() + options_.handshake_timeout;
   const IoStatus first_byte = co_await socket.AwaitFirstByte(stop, first_byte_deadline);
   if (first_byte == IoStatus::kClosed || first_byte == IoStatus::kCancelled) co_return;
   ++counters_.accepted;

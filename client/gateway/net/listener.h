@@ -1,11 +1,15 @@
-// Accepts TCP connections, performs the TLS handshake, and runs a protocol on each. Event loop thread only.
+// Accepts TCP connections, performs the TLS handshake, and runs a protocol on each. Event loop thread only; the connections may run on
+// other loops.
 #pragma once
 
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <memory>
 #include <stop_token>
 #include <string>
+#include <vector>
 
 #include "client/gateway/net/logging.h"
 #include "client/gateway/net/socket.h"
@@ -35,10 +39,16 @@ struct ListenerOptions {
 };
 
 struct ListenerCounters {
-  uint64_t open = 0;
-  uint64_t accepted = 0;
-  uint64_t rejected = 0;
-  uint64_t failed_handshakes = 0;
+  std::atomic<uint64_t> open = 0;
+  std::atomic<uint64_t> accepted = 0;
+  std::atomic<uint64_t> rejected = 0;
+  std::atomic<uint64_t> failed_handshakes = 0;
+};
+
+// A protocol, and the loop on which it serves connections.
+struct ProtocolLoop {
+  EventLoop& loop;
+  Protocol& protocol;
 };
 
 class Listener {
@@ -49,15 +59,30 @@ class Listener {
   // Accepts connections until `stop`. Then closes the port, and waits for the connections to end. At most once.
   Task<void> Run(Protocol& protocol, std::stop_token stop);
 
+  // The same, with the connections spread over several loops. Destroy the listener only after their threads have ended.
+  Task<void> Run(std::vector<ProtocolLoop> loops, std::stop_token stop);
+
   // With the bound port.
   const config::Address& address() const { return options_.address; }
   const ListenerCounters& counters() const { return counters_; }
 
  private:
+  // Belongs to the thread of its loop.
+  struct Target {
+    explicit Target(const ProtocolLoop& on) : loop(on.loop), protocol(on.protocol), connections(on.loop) {}
+
+    EventLoop& loop;
+    Protocol& protocol;
+    std::stop_source stop;
+    TaskGroup connections;
+  };
+
   Listener(EventLoop& loop, int fd, ListenerOptions options);
   // Returns accept's errno, or 0.
-  int AcceptOne(Protocol& protocol, const std::stop_token& stop);
-  Task<void> Serve(Protocol& protocol, int fd, config::Address peer, std::stop_token stop);
+  int AcceptOne();
+  // These run on the target's loop.
+  Task<void> ServeAndRelease(Target& target, int fd, config::Address peer);
+  Task<void> Serve(Target& target, int fd, config::Address peer);
   // False: the connection has to be closed. `socket` outlives the task.
   Task<bool> Handshake(Socket& socket, std::stop_token stop, MonotonicTime deadline);
 
@@ -65,7 +90,9 @@ class Listener {
   const ListenerOptions options_;
   Condition ready_;
   std::unique_ptr<Descriptor> descriptor_;  // null after Run
-  TaskGroup connections_;
+  std::deque<Target> targets_;
+  size_t connections_ = 0;
+  Condition connection_ended_;
   ListenerCounters counters_;
   LogLimiter log_limiter_;
 };

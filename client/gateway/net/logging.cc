@@ -15,6 +15,7 @@ std::string Escaped(std::string_view text) {
 
 bool LogLimiter::Allow(std::string key) {
   constexpr size_t kKeysMax = 100;
+  const std::lock_guard lock(mutex_);
   if (const MonotonicTime now = clock_.Now(); now >= window_end_) {
     window_end_ = now + std::chrono::minutes(1);
     logged_.clear();

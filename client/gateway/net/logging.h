@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstddef>
+#include <mutex>
 #include <set>
 #include <string>
 #include <string_view>
@@ -13,7 +14,7 @@ namespace flotilla::gateway {
 // A client's text in double quotes, truncated, with all but printable ASCII escaped.
 std::string Escaped(std::string_view text);
 
-// Allows one log line per key and minute, and a bounded number of keys per minute. One thread.
+// Allows one log line per key and minute, and a bounded number of keys per minute. Any thread.
 class LogLimiter {
  public:
   // `clock` outlives the limiter.
@@ -23,8 +24,9 @@ class LogLimiter {
 
  private:
   const Clock& clock_;
-  MonotonicTime window_end_;
-  std::set<std::string> logged_;
+  std::mutex mutex_;
+  MonotonicTime window_end_;      // guarded by mutex_
+  std::set<std::string> logged_;  // guarded by mutex_
 };
 
 }  // namespace flotilla::gateway

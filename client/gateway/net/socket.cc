@@ -3,6 +3,7 @@
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 #include <sys/socket.h>
+#include <sys/uio.h>
 
 #include <algorithm>
 #include <array>
@@ -16,6 +17,8 @@ namespace flotilla::gateway {
 namespace {
 
 constexpr size_t kPiecesPerWriteMax = 64;
+// One system call reads a size prefix together with the small requests behind it.
+constexpr size_t kReadAheadBytes = size_t{8} << 10;
 
 int ClampToInt(size_t size) { return static_cast<int>(std::min<size_t>(size, std::numeric_limits<int>::max())); }
 
@@ -120,11 +123,22 @@ Socket::Attempt Socket::TryRead(std::span<char> buffer) {
     ERR_clear_error();
     return TlsAttempt(SSL_read(ssl_.get(), buffer.data(), ClampToInt(buffer.size())));
   }
+  if (!unread_.empty()) return TakeUnread(buffer);
   if (drained_) return {.blocked_on = Descriptor::Direction::kRead};
-  const ssize_t result = ::recv(descriptor_.fd(), buffer.data(), buffer.size(), 0);
-  drained_ = result > 0 && static_cast<size_t>(result) < buffer.size();
-  if (result > 0) return {.bytes = static_cast<size_t>(result)};
-  return {.closed = !WouldBlock(result), .blocked_on = Descriptor::Direction::kRead};
+  std::array<char, kReadAheadBytes> ahead;
+  const std::array<iovec, 2> vectors = {{{buffer.data(), buffer.size()}, {ahead.data(), ahead.size()}}};
+  const ssize_t result = ::readv(descriptor_.fd(), vectors.data(), vectors.size());
+  if (result <= 0) return {.closed = !WouldBlock(result), .blocked_on = Descriptor::Direction::kRead};
+  const auto bytes = static_cast<size_t>(result);
+  drained_ = bytes < buffer.size() + ahead.size();
+  if (bytes > buffer.size()) unread_ = Bytes::Copy({ahead.data(), bytes - buffer.size()});
+  return {.bytes = std::min(bytes, buffer.size())};
+}
+
+Socket::Attempt Socket::TakeUnread(std::span<char> buffer) {
+  const size_t bytes = unread_.view().copy(buffer.data(), buffer.size());
+  unread_ = bytes == unread_.size() ? Bytes() : unread_.Slice(bytes, unread_.size() - bytes);
+  return {.bytes = bytes};
 }
 
 Socket::Attempt Socket::TryWrite(std::span<const Bytes> pieces) {

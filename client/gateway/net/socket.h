@@ -1,4 +1,4 @@
-// A client's TCP connection, in plain text or with TLS. It holds no buffer of its own. Event loop thread only.
+// A client's TCP connection, in plain text or with TLS. It holds no buffer while it is idle. Event loop thread only.
 // One task may read while another writes. The process must ignore SIGPIPE, because OpenSSL uses write(2).
 #pragma once
 
@@ -65,6 +65,7 @@ class Socket {
 
   Attempt TryHandshake();
   Attempt TryRead(std::span<char> buffer);
+  Attempt TakeUnread(std::span<char> buffer);
   Attempt TryWrite(std::span<const Bytes> pieces);
   Attempt TlsAttempt(int result);
   Task<IoStatus> AwaitRetry(Attempt attempt, std::stop_token stop, MonotonicTime deadline);
@@ -77,6 +78,7 @@ class Socket {
   Descriptor descriptor_;
   // A read has emptied the kernel's buffer, and the descriptor has not been ready since. Plain text only.
   bool drained_ = false;
+  Bytes unread_;  // what a read got beyond its buffer
   std::optional<Timer> wake_timer_;
   MonotonicTime wake_at_ = kNoDeadline;
   SslPointer ssl_;

@@ -88,6 +88,7 @@ Result<std::unique_ptr<TlsContext>> TlsContext::Open(const TlsSettings& settings
 }
 
 SslPointer TlsContext::NewConnection() {
+  const std::lock_guard lock(mutex_);
   if (watch_->keys() != keys_) {
     const Status loaded = LoadKeys();
     LOG_IF(ERROR, !loaded.ok()) << "keeping the previous TLS certificate: " << loaded.message();

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <mutex>
 #include <string>
 #include <thread>
 
@@ -34,7 +35,7 @@ struct SslDeleter {
 };
 using SslPointer = std::unique_ptr<ssl_st, SslDeleter>;
 
-// Event loop thread only. A thread of its own reads the files.
+// Any thread. A thread of its own reads the files.
 class TlsContext {
  public:
   // `clock` outlives the context. INVALID_ARGUMENT says what is wrong with the files.
@@ -52,9 +53,10 @@ class TlsContext {
   const ClientAuth client_auth_;
   std::unique_ptr<tls::KeyWatch> watch_;
   std::unique_ptr<tls::Trust> trust_;
-  std::shared_ptr<const tls::KeyMaterial> keys_;  // the last ones given to LoadKeys
-  std::unique_ptr<ssl_ctx_st, SslDeleter> context_;
-  std::jthread watcher_;  // last, so that it is joined first
+  std::mutex mutex_;
+  std::shared_ptr<const tls::KeyMaterial> keys_;     // guarded by mutex_; the last ones given to LoadKeys
+  std::unique_ptr<ssl_ctx_st, SslDeleter> context_;  // guarded by mutex_
+  std::jthread watcher_;                             // last, so that it is joined first
 };
 
 // Calls `reload` once a second until the thread is destroyed.

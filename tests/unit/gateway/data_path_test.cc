@@ -1,10 +1,14 @@
 #include <gtest/gtest.h>
 
+#include <array>
 #include <chrono>
+#include <set>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "client/gateway/cluster/limits.h"
+#include "client/gateway/cluster/live_gateways.h"
 #include "client/gateway/cluster/produce_encoding.h"
 #include "client/gateway/kafka/fetch_plan.h"
 #include "client/gateway/kafka/wire/codec.h"
@@ -81,7 +85,7 @@ TEST(ProduceEncodingTest, ProtobufParsesThePieces) {
   call.items.back().header.set_codec(v1::CODEC_LZ4);
 
   v1::ProduceStreamRequest parsed;
-  ASSERT_TRUE(parsed.ParseFromString(std::string(wire::Concatenate(EncodeProduceCall(42, call)).view())));
+  ASSERT_TRUE(parsed.ParseFromString(std::string(wire::Concatenate(EncodeProduceCalls(42, std::array{&std::as_const(call)})).view())));
   EXPECT_EQ(parsed.correlation_id(), 42);
   EXPECT_EQ(parsed.request().topic().name(), "logs");
   EXPECT_EQ(parsed.request().acks(), v1::ACKS_NONE);
@@ -102,11 +106,43 @@ TEST(ProduceEncodingTest, TheLimitsLeaveSpaceForTheLargestFields) {
   item.header.set_producer_epoch(INT16_MAX);
   item.header.set_base_sequence(INT32_MAX);
   item.header.set_sequence_wraps(true);
-  const std::vector<Bytes> pieces = EncodeProduceCall(INT64_MAX, {.topic = std::string(249, 't'), .items = {item}});
+  const ProduceCall call{.topic = std::string(249, 't'), .items = {item}};
+  const std::vector<Bytes> pieces = EncodeProduceCalls(INT64_MAX, std::array{&call});
   ASSERT_EQ(pieces.size(), 3U);
   EXPECT_LE(pieces[1].size(), kProduceItemOverheadBytes);
   EXPECT_LE(pieces[0].size() + pieces[1].size() + pieces[2].size(), 8 * kOneMiB);
   EXPECT_EQ(pieces[2].data(), item.content.data()) << "the records were copied";
+}
+
+TEST(ProduceEncodingTest, OnlySmallCallsToOnePartitionAreJoined) {
+  const ProduceItem item{.partition = 1, .content = Bytes::Static("small")};
+  const ProduceCall call{.topic = "logs", .items = {item}};
+  EXPECT_TRUE(CanJoin(call, call));
+  const std::vector<ProduceCall> others = {
+      {.topic = "orders", .items = {item}},
+      {.topic = "logs", .acks = v1::ACKS_NONE, .items = {item}},
+      {.topic = "logs", .transaction_id = 7, .items = {item}},
+      {.topic = "logs", .items = {item, item}},
+      {.topic = "logs", .items = {{.partition = 2, .content = item.content}}},
+      {.topic = "logs", .items = {{.partition = 1, .content = Bytes(std::string(kJoinedCallBytesMax + 1, 'x'))}}},
+  };
+  for (size_t i = 0; i < others.size(); ++i) EXPECT_FALSE(CanJoin(call, others[i]) || CanJoin(others[i], call)) << i;
+}
+
+TEST(LiveGatewaysTest, PickPrefersTheRackAndThenTheHost) {
+  const std::vector<GatewayInfo> live = {{.broker_id = 1, .address = {.host = "a"}, .rack = "east"},
+                                         {.broker_id = 2, .address = {.host = "b"}, .rack = "east"},
+                                         {.broker_id = 3, .address = {.host = "c"}, .rack = "west"}};
+  const LiveGateways gateways(live[0], live, 0);
+  const auto picked = [&gateways](const Location& near) {
+    std::set<int32_t> ids;
+    for (int32_t partition = 0; partition < 100; ++partition) ids.insert(gateways.Pick("logs", partition, near).broker_id);
+    return ids;
+  };
+  EXPECT_EQ(picked({.host = "d"}), (std::set{1, 2, 3}));
+  EXPECT_EQ(picked({.host = "c"}), std::set{3});
+  EXPECT_EQ(picked({.rack = "east", .host = "d"}), (std::set{1, 2}));
+  EXPECT_EQ(picked({.rack = "east", .host = "b"}), std::set{2});
 }
 
 }  // namespace

@@ -117,7 +117,7 @@ class HttpRecordsTest : public testing::Test {
   EventLoop loop_;
   Settings settings_;
   RecordsBackend backend_{loop_};
-  MemoryBudget memory_{loop_, settings_.response_memory_bytes};
+  MemoryBudget memory_{settings_.response_memory_bytes};
   SchemaService schemas_{loop_, backend_, {}, std::chrono::seconds(1)};
   RecordRoutes routes_{{.loop = loop_, .settings = settings_, .backend = backend_, .schemas = schemas_, .response_memory = memory_}};
   int64_t stored_ = 0;

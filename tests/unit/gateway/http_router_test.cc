@@ -102,7 +102,7 @@ class HttpRouterTest : public testing::Test {
   EventLoop loop_;
   Settings settings_{.cluster_uses_tls = true};
   RouterBackend backend_{loop_};
-  MemoryBudget memory_{loop_, settings_.response_memory_bytes};
+  MemoryBudget memory_{settings_.response_memory_bytes};
   ClusterAuthenticator authenticator_{loop_, settings_, backend_};
   SchemaService schemas_{loop_, backend_, {}, std::chrono::seconds(1)};
   const Services services_{.loop = loop_, .settings = settings_, .backend = backend_, .schemas = schemas_, .response_memory = memory_};

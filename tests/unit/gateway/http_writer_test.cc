@@ -25,7 +25,7 @@ Task<void> ReserveAfterAPause(EventLoop& loop, MemoryBudget& memory, std::stop_s
   co_await Sleep(loop, pause, never);
   EXPECT_EQ(memory.free_bytes(), 0U) << "the write was cancelled although no request waited";
   const MonotonicTime deadline = loop.Now() + std::chrono::seconds(30);
-  const std::optional<MemoryBudget::Reservation> reservation = co_await memory.Reserve(1, never, deadline);
+  const std::optional<MemoryBudget::Reservation> reservation = co_await memory.Reserve(loop, 1, never, deadline);
   EXPECT_TRUE(reservation.has_value());
   end.request_stop();
 }
@@ -36,7 +36,7 @@ TEST(HttpWriterTest, ASlowClientLosesItsResponseMemoryOnlyToARequestThatWaits) {
   ASSERT_EQ(::socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, fds.data()), 0);
   Socket socket(loop, fds[0], {});
   const Socket slow_client(loop, fds[1], {});
-  MemoryBudget memory(loop, kUnreadResponseBytes);
+  MemoryBudget memory(kUnreadResponseBytes);
   std::stop_source end;
   SocketWriter writer(loop, socket,
                       {.stall_timeout = std::chrono::hours(1),

@@ -15,8 +15,8 @@ namespace flotilla::gateway::kafka {
 namespace {
 
 // Its only batch has malformed records, so it fails as soon as it is transcoded.
-wire::ProduceRequest MalformedProduceRequest(wire::Compression compression) {
-  std::string batch = std::string(wire::BatchHeader::kBytes, '\0') + "malformed";
+wire::ProduceRequest MalformedProduceRequest(wire::Compression compression, std::string_view records) {
+  std::string batch = std::string(wire::BatchHeader::kBytes, '\0').append(records);
   wire::WriteBatchHeader({.attributes = static_cast<uint16_t>(compression), .records_count = 1}, batch.data(), batch.size());
   wire::ProduceRequest request{.acks = -1};
   request.topic_data.emplace_back().name = "orders";
@@ -33,8 +33,8 @@ class MemoryLimitsTest : public testing::Test {
  protected:
   static constexpr wire::ErrorCode kRetriable = wire::ErrorCode::kRequestTimedOut;
 
-  Task<void> StartProduce(wire::Compression compression) {
-    Task<void> task = ProduceInto(context_, MalformedProduceRequest(compression), &response_);
+  Task<void> StartProduce(wire::Compression compression, std::string_view records = "malformed") {
+    Task<void> task = ProduceInto(context_, MalformedProduceRequest(compression, records), &response_);
     task.Start();
     return task;
   }
@@ -48,17 +48,19 @@ class MemoryLimitsTest : public testing::Test {
   MetadataCache metadata_{loop_, cluster_};
   ClusterBackend backend_{loop_, cluster_, metadata_};
   SchemaService schemas_{loop_, backend_, {}, std::chrono::seconds(1)};
-  GatewayRegistry registry_{loop_, cluster_, GatewayInfo()};
+  LiveGateways gateways_;
   const Services services_{
-      .loop = loop_, .settings = settings_, .cluster = cluster_, .metadata = metadata_, .gateways = registry_, .schemas = schemas_};
-  ListenerState listener_{services_};
+      .loop = loop_, .settings = settings_, .cluster = cluster_, .metadata = metadata_, .gateways = gateways_, .schemas = schemas_};
+  SharedState shared_{settings_, loop_.clock()};
+  ListenerState listener_{services_, shared_};
   ConnectionState connection_{.produce_streams = ProduceStreams(loop_, nodes_),
                               .read_ahead = ReadAhead({.loop = loop_,
                                                        .settings = settings_,
                                                        .cluster = cluster_,
                                                        .metadata = metadata_,
-                                                       .memory = listener_.response_memory,
-                                                       .counters = listener_.read_ahead})};
+                                                       .workers = listener_.workers,
+                                                       .memory = shared_.response_memory,
+                                                       .counters = shared_.read_ahead})};
   wire::RequestHeader header_{.api_version = 7};
   std::stop_source stop_;
   Reply reply_;
@@ -66,20 +68,34 @@ class MemoryLimitsTest : public testing::Test {
   std::optional<wire::ProduceResponse> response_;
 };
 
-TEST_F(MemoryLimitsTest, CompressedBatchWaitsUntilItsWorstCaseFits) {
-  MemoryBudget::Reservation others = listener_.decompression_memory.Take(settings_.request_memory_bytes / 2 + 1);
+TEST_F(MemoryLimitsTest, CompressedBatchWaitsUntilItsExpectedSizeFits) {
+  const size_t expected_bytes = kExpectedCompressionRatioMax * (wire::BatchHeader::kBytes + std::string("malformed").size());
+  const size_t others_bytes = shared_.decompression_memory.free_bytes() - expected_bytes;
+  MemoryBudget::Reservation others = shared_.decompression_memory.Take(others_bytes + 1);
   Task<void> produce = StartProduce(wire::Compression::kZstd);
-  EXPECT_TRUE(listener_.decompression_memory.has_waiters());
+  EXPECT_TRUE(shared_.decompression_memory.has_waiters());
   EXPECT_FALSE(response_.has_value());
+
+  others.ShrinkTo(others_bytes);
+  RunUntilDone(loop_, std::move(produce));
+  EXPECT_EQ(ProduceError(), wire::ErrorCode::kInvalidRecord);
+  EXPECT_EQ(shared_.decompression_memory.used_bytes(), others_bytes);
+}
+
+TEST_F(MemoryLimitsTest, BatchThatGrowsMoreThanExpectedWaitsUntilItsWorstCaseFits) {
+  MemoryBudget::Reservation others = shared_.decompression_memory.Take(settings_.request_memory_bytes / 2 + 1);
+  Task<void> produce = StartProduce(wire::Compression::kLz4, wire::CompressLz4(std::string(100'000, 'x')).view());
+  EXPECT_TRUE(shared_.decompression_memory.has_waiters());
+  EXPECT_EQ(shared_.decompression_memory.used_bytes(), settings_.request_memory_bytes / 2 + 1) << "it waits while it holds memory";
 
   others.ShrinkTo(settings_.request_memory_bytes / 2);
   RunUntilDone(loop_, std::move(produce));
   EXPECT_EQ(ProduceError(), wire::ErrorCode::kInvalidRecord);
-  EXPECT_EQ(listener_.decompression_memory.used_bytes(), settings_.request_memory_bytes / 2);
+  EXPECT_EQ(shared_.decompression_memory.used_bytes(), settings_.request_memory_bytes / 2);
 }
 
 TEST_F(MemoryLimitsTest, CancelledRequestIsNotDecompressed) {
-  const MemoryBudget::Reservation others = listener_.decompression_memory.Take(listener_.decompression_memory.free_bytes());
+  const MemoryBudget::Reservation others = shared_.decompression_memory.Take(shared_.decompression_memory.free_bytes());
   Task<void> produce = StartProduce(wire::Compression::kGzip);
   stop_.request_stop();
   RunUntilDone(loop_, std::move(produce));
@@ -87,7 +103,7 @@ TEST_F(MemoryLimitsTest, CancelledRequestIsNotDecompressed) {
 }
 
 TEST_F(MemoryLimitsTest, UncompressedBatchDoesNotWait) {
-  const MemoryBudget::Reservation others = listener_.decompression_memory.Take(listener_.decompression_memory.free_bytes());
+  const MemoryBudget::Reservation others = shared_.decompression_memory.Take(shared_.decompression_memory.free_bytes());
   const Task<void> produce = StartProduce(wire::Compression::kNone);
   EXPECT_EQ(ProduceError(), wire::ErrorCode::kInvalidRecord);
 }
@@ -97,11 +113,11 @@ TEST_F(MemoryLimitsTest, ListResponseIsCountedAndHasAMaximumSize) {
   EXPECT_EQ(context_.AdmitResponseItem(kRetriable), wire::ErrorCode::kNone);
   context_.AddResponseBytes(1);
   EXPECT_EQ(context_.AdmitResponseItem(kRetriable), wire::ErrorCode::kInvalidRequest);
-  EXPECT_EQ(listener_.response_memory.used_bytes(), kListResponseBytesMax);
+  EXPECT_EQ(shared_.response_memory.used_bytes(), kListResponseBytesMax);
 }
 
 TEST_F(MemoryLimitsTest, ListResponseStaysSmallWithoutFreeMemory) {
-  const MemoryBudget::Reservation others = listener_.response_memory.Take(settings_.response_memory_bytes);
+  const MemoryBudget::Reservation others = shared_.response_memory.Take(settings_.response_memory_bytes);
   context_.AddResponseBytes(kUnbudgetedListResponseBytes - 1);
   EXPECT_EQ(context_.AdmitResponseItem(kRetriable), wire::ErrorCode::kNone);
   context_.AddResponseBytes(1);

@@ -94,8 +94,8 @@ class SessionTest : public testing::Test {
     table.Add(&ScriptedHeartbeat);
     table.Add(&AcceptAlice);
     const Services services{
-        .loop = loop_, .settings = settings_, .cluster = cluster_, .metadata = metadata_, .gateways = registry_, .schemas = schemas_};
-    server_ = std::make_unique<Server>(services, std::move(table));
+        .loop = loop_, .settings = settings_, .cluster = cluster_, .metadata = metadata_, .gateways = gateways_, .schemas = schemas_};
+    server_ = std::make_unique<Server>(services, shared_, std::move(table));
   }
 
   void TearDown() override {
@@ -168,7 +168,8 @@ class SessionTest : public testing::Test {
   MetadataCache metadata_{loop_, cluster_};
   ClusterBackend backend_{loop_, cluster_, metadata_};
   SchemaService schemas_{loop_, backend_, {}, std::chrono::seconds(1)};
-  GatewayRegistry registry_{loop_, cluster_, GatewayInfo()};
+  LiveGateways gateways_;
+  SharedState shared_{settings_, loop_.clock()};
   HandlerScript script_{loop_};
   std::unique_ptr<Server> server_;
   std::stop_source stop_;

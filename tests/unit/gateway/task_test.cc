@@ -5,6 +5,7 @@
 
 #include <optional>
 #include <stop_token>
+#include <thread>
 #include <utility>
 #include <vector>
 
@@ -85,7 +86,7 @@ TEST_F(TaskTest, WhenAllLimitsHowManyTasksRunAtATime) {
 }
 
 TEST_F(TaskTest, TakenMemoryMayExceedTheBudget) {
-  MemoryBudget budget(loop_, 100);
+  MemoryBudget budget(100);
   MemoryBudget::Reservation taken = budget.Take(130);
   EXPECT_EQ(budget.free_bytes(), 0U);
   taken.ShrinkTo(30);
@@ -114,10 +115,10 @@ TEST_F(TaskTest, TwoNotificationsResumeAWaiterOnce) {
 }
 
 TEST_F(TaskTest, SmallReservationDoesNotOvertakeALargeOne) {
-  MemoryBudget budget(loop_, 100);
-  auto held = Await(budget.Reserve(60, stop_.get_token()));
-  auto large = budget.Reserve(80, stop_.get_token());
-  auto small = budget.Reserve(10, stop_.get_token());
+  MemoryBudget budget(100);
+  auto held = Await(budget.Reserve(loop_, 60, stop_.get_token()));
+  auto large = budget.Reserve(loop_, 80, stop_.get_token());
+  auto small = budget.Reserve(loop_, 10, stop_.get_token());
   large.Start();
   small.Start();
   EXPECT_EQ(budget.used_bytes(), 60U);
@@ -128,11 +129,27 @@ TEST_F(TaskTest, SmallReservationDoesNotOvertakeALargeOne) {
   EXPECT_EQ(budget.used_bytes(), 90U);
 }
 
+Task<void> ReserveRepeatedly(EventLoop& loop, MemoryBudget& budget) {
+  const std::stop_token never;
+  for (int i = 0; i < 2'000; ++i) {
+    const std::optional<MemoryBudget::Reservation> held = co_await budget.Reserve(loop, 60, never);
+    co_await Yield(loop);
+    EXPECT_EQ(budget.used_bytes(), 60U);
+  }
+}
+
+TEST_F(TaskTest, LoopsShareABudget) {
+  MemoryBudget budget(100);
+  EventLoop other_loop;
+  const std::jthread other([&] { RunUntilDone(other_loop, ReserveRepeatedly(other_loop, budget)); });
+  RunUntilDone(loop_, ReserveRepeatedly(loop_, budget));
+}
+
 TEST_F(TaskTest, CancelledReservationUnblocksTheNextOne) {
-  MemoryBudget budget(loop_, 100);
-  const auto held = Await(budget.Reserve(60, std::stop_token()));
-  auto large = budget.Reserve(80, stop_.get_token());
-  auto small = budget.Reserve(10, std::stop_token());
+  MemoryBudget budget(100);
+  const auto held = Await(budget.Reserve(loop_, 60, std::stop_token()));
+  auto large = budget.Reserve(loop_, 80, stop_.get_token());
+  auto small = budget.Reserve(loop_, 10, std::stop_token());
   large.Start();
   small.Start();
   stop_.request_stop();
