@@ -96,6 +96,15 @@ class ConsumeTest(ClusterTest):
                 self.assertGreaterEqual(took, wait_ms / 1000 - 0.06)  # a node counts in ticks of 50 ms
                 self.assertLess(took, wait_ms / 1000 + 2)
 
+    def test_a_client_can_do_without_caught_up_in_a_response_with_records(self):
+        self.create_topic()
+        self.client.write(self.topic, b"a")
+        leader = self.cluster.leader_of(self.topic).client
+        wait_until("the leader proves the end", lambda: leader.fetch(self.topic).caught_up)
+        wait_until("it responds without the proof", lambda: not leader.fetch(self.topic, skip_caught_up=True).caught_up)
+        self.assertEqual(len(leader.fetch(self.topic, skip_caught_up=True).batches), 1)
+        self.assertTrue(leader.fetch(self.topic, offset=1, max_wait_ms=0, skip_caught_up=True).caught_up, "an empty response")
+
     def test_a_long_poll_answers_before_the_deadline(self):
         self.create_topic()
         request = consume_pb2.FetchRequest(partitions=[{"topic": {"name": self.topic}}], max_wait_ms=60_000)

@@ -36,6 +36,7 @@ RawRequest EncodeFetchCall(const FetchCall& call, const ReadOptions& options) {
   request.set_max_bytes(ByteLimit(call.limits.bytes_max));
   request.set_max_wait_ms(static_cast<int32_t>(std::chrono::ceil<std::chrono::milliseconds>(call.limits.wait).count()));
   request.set_receive_bytes_max(client::ReceiveBytesMax({}));
+  request.set_skip_caught_up(true);
   request.add_accepted_codecs(v1::CODEC_LZ4);
   request.add_accepted_codecs(v1::CODEC_ZSTD);
   if (options.kafka_batches) request.add_accepted_codecs(v1::CODEC_KAFKA);

@@ -27,7 +27,7 @@ struct PartitionRead {
   size_t bytes_max = 1;
   // Reads no records. The result has the partition's current offsets, or the error that a read would get. `offset` is not checked.
   bool offsets_only = false;
-  // Replaced by each read. An error of a whole call is in the results of its partitions.
+  // Replaced by each read. Its `caught_up` is not reliable. An error of a whole call is in the results of its partitions.
   client::FetchedMessage result;
   // Of a result without an error.
   std::string topic_id;

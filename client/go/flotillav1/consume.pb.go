@@ -50,8 +50,11 @@ type FetchRequest struct {
 	BriefBatches bool `protobuf:"varint,7,opt,name=brief_batches,json=briefBatches,proto3" json:"brief_batches,omitempty"`
 	// Whether records of open and aborted transactions are read. Default: READ_COMMITTED.
 	IsolationLevel IsolationLevel `protobuf:"varint,8,opt,name=isolation_level,json=isolationLevel,proto3,enum=flotilla.v1.IsolationLevel" json:"isolation_level,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// A response with records does not wait for the round trip to a follower that `caught_up` may need, so `caught_up` can
+	// be false at the end. For a client that does not use it. Older brokers ignore this. Default: it waits.
+	SkipCaughtUp  bool `protobuf:"varint,9,opt,name=skip_caught_up,json=skipCaughtUp,proto3" json:"skip_caught_up,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *FetchRequest) Reset() {
@@ -138,6 +141,13 @@ func (x *FetchRequest) GetIsolationLevel() IsolationLevel {
 		return x.IsolationLevel
 	}
 	return IsolationLevel_ISOLATION_LEVEL_UNSPECIFIED
+}
+
+func (x *FetchRequest) GetSkipCaughtUp() bool {
+	if x != nil {
+		return x.SkipCaughtUp
+	}
+	return false
 }
 
 // One partition to read.
@@ -1776,7 +1786,7 @@ var File_flotilla_v1_consume_proto protoreflect.FileDescriptor
 
 const file_flotilla_v1_consume_proto_rawDesc = "" +
 	"\n" +
-	"\x19flotilla/v1/consume.proto\x12\vflotilla.v1\x1a\x18flotilla/v1/common.proto\x1a\x18flotilla/v1/errors.proto\x1a\x19flotilla/v1/records.proto\"\x8e\x03\n" +
+	"\x19flotilla/v1/consume.proto\x12\vflotilla.v1\x1a\x18flotilla/v1/common.proto\x1a\x18flotilla/v1/errors.proto\x1a\x19flotilla/v1/records.proto\"\xb4\x03\n" +
 	"\fFetchRequest\x12;\n" +
 	"\n" +
 	"partitions\x18\x01 \x03(\v2\x1b.flotilla.v1.FetchPartitionR\n" +
@@ -1787,7 +1797,8 @@ const file_flotilla_v1_consume_proto_rawDesc = "" +
 	"\x0faccepted_codecs\x18\x05 \x03(\x0e2\x12.flotilla.v1.CodecR\x0eacceptedCodecs\x12*\n" +
 	"\x11receive_bytes_max\x18\x06 \x01(\x05R\x0freceiveBytesMax\x12#\n" +
 	"\rbrief_batches\x18\a \x01(\bR\fbriefBatches\x12D\n" +
-	"\x0fisolation_level\x18\b \x01(\x0e2\x1b.flotilla.v1.IsolationLevelR\x0eisolationLevelB\x0e\n" +
+	"\x0fisolation_level\x18\b \x01(\x0e2\x1b.flotilla.v1.IsolationLevelR\x0eisolationLevel\x12$\n" +
+	"\x0eskip_caught_up\x18\t \x01(\bR\fskipCaughtUpB\x0e\n" +
 	"\f_max_wait_ms\"\xce\x01\n" +
 	"\x0eFetchPartition\x12+\n" +
 	"\x05topic\x18\x01 \x01(\v2\x15.flotilla.v1.TopicRefR\x05topic\x12\x1c\n" +

@@ -91,6 +91,7 @@ void Fetches::Begin(uint64_t ticket, const v1::FetchRequest& request, const Call
   fetch.caller = caller;
   fetch.done = std::move(done);
   fetch.require_leader = caller.require_leader;
+  fetch.skip_caught_up = request.skip_caught_up();
   fetch.isolation = *IsolationOf(request.isolation_level());
   fetch.max_bytes = request.max_bytes() == 0 ? limits::kFetchBytesDefault
                                              : std::min<size_t>(static_cast<size_t>(request.max_bytes()), limits::kFetchBytesMax);
@@ -221,7 +222,7 @@ bool Fetches::Prove(uint64_t ticket, Fetch* fetch) {
   };
   const bool records = std::any_of(fetch->parts.begin(), fetch->parts.end(), [](const Part& part) { return part.bytes != 0; });
   const auto ends = static_cast<size_t>(std::count_if(fetch->parts.begin(), fetch->parts.end(), unproven));
-  if (ends == 0 || (records && ends > limits::kFetchProofsMax)) return false;
+  if (ends == 0 || (records && (fetch->skip_caught_up || ends > limits::kFetchProofsMax))) return false;
   fetch->prove_until = std::max<raft::Tick>(std::min(around_.time.In(limits::kFetchGatherMax), fetch->deadline), 1);
   for (size_t i = 0; i < fetch->parts.size(); ++i) {
     Part& part = fetch->parts[i];

@@ -67,6 +67,7 @@ class Fetches final : private ReadSink {
     bool gathering = false;
     raft::Tick gather_until = 0;  // whoever does not answer is not waited for longer
     bool require_leader = false;
+    bool skip_caught_up = false;
     IsolationLevel isolation = IsolationLevel::kReadCommitted;
     raft::Tick prove_until = 0;  // set: all that was to be read is here
     bool finish_posted = false;
