@@ -48,4 +48,4 @@ flotilla_library(
   SOURCES ${engine_sources} ${flotilla_sources} ${kafka_sources} ${mirror_sources} ${backup_sources} ${tier_sources} ${export_sources}
   HEADERS light
   PUBLIC flotilla_client flotilla_messages flotilla_copy_formats flotilla_objects flotilla_tier_format
-  PRIVATE flotilla_kafka_topic_configs flotilla_tls ${FLOTILLA_RDKAFKA})
+  PRIVATE flotilla_kafka_batch flotilla_kafka_topic_configs flotilla_tls ${FLOTILLA_RDKAFKA})

@@ -17,7 +17,9 @@
 namespace flotilla::kafka_batch {
 namespace {
 
-enum class Outcome { kComplete, kMalformed, kTooLarge };
+constexpr std::string_view kSnappyFramingMagic("\x82SNAPPY\0", 8);
+
+enum class Outcome { kComplete, kSeveralMembers, kMalformed, kTooLarge };
 
 // The size of the next output chunk. It reaches one byte past the limit, which tells an output that fits exactly from a larger one.
 size_t NextChunkBytes(size_t input_bytes, size_t output_bytes, size_t limit) {
@@ -31,6 +33,7 @@ Outcome DecompressGzip(std::string_view input, size_t limit, OutputBuffer& out) 
   const std::unique_ptr<z_stream, decltype(&inflateEnd)> cleanup(&stream, &inflateEnd);
   stream.next_in = reinterpret_cast<Bytef*>(const_cast<char*>(input.data()));
   stream.avail_in = static_cast<uInt>(input.size());
+  Outcome complete = Outcome::kComplete;
   while (true) {
     if (stream.avail_out == 0) {
       const size_t chunk = NextChunkBytes(input.size(), out.size(), limit);
@@ -42,8 +45,9 @@ Outcome DecompressGzip(std::string_view input, size_t limit, OutputBuffer& out) 
     if (out.size() > limit) return Outcome::kTooLarge;
     if (result == Z_OK) continue;
     if (result != Z_STREAM_END) return Outcome::kMalformed;
-    if (stream.avail_in == 0) return Outcome::kComplete;
-    CHECK_EQ(inflateReset(&stream), Z_OK);  // another gzip member follows
+    if (stream.avail_in == 0) return complete;
+    CHECK_EQ(inflateReset(&stream), Z_OK);
+    complete = Outcome::kSeveralMembers;  // librdkafka would silently drop all but the first
   }
 }
 
@@ -60,10 +64,9 @@ Outcome DecompressSnappyBlock(std::string_view block, size_t limit, OutputBuffer
 
 // The framing of snappy-java: magic, int32 version, int32 compatible version, then blocks that each have an int32 length.
 Outcome DecompressSnappy(std::string_view input, size_t limit, OutputBuffer& out) {
-  constexpr std::string_view kFramingMagic("\x82SNAPPY\0", 8);
-  if (!input.starts_with(kFramingMagic)) return DecompressSnappyBlock(input, limit, out);
+  if (!input.starts_with(kSnappyFramingMagic)) return DecompressSnappyBlock(input, limit, out);
   Reader reader(input);
-  reader.Take(kFramingMagic.size() + 2 * sizeof(int32_t));
+  reader.Take(kSnappyFramingMagic.size() + 2 * sizeof(int32_t));
   while (!reader.rest().empty()) {
     const std::string_view block = reader.Take(reader.Int<uint32_t>());
     if (block.empty()) return Outcome::kMalformed;
@@ -133,7 +136,7 @@ Outcome DecompressInto(Compression compression, std::string_view input, size_t l
 
 }  // namespace
 
-Result<Bytes> Decompress(Compression compression, std::string_view input, size_t& bytes_left) {
+Result<Decompressed> Decompress(Compression compression, std::string_view input, size_t& bytes_left) {
   const size_t limit = std::min(bytes_left, kBatchBytesMax);
   OutputBuffer out;
   const Outcome outcome = limit == 0 ? Outcome::kTooLarge : DecompressInto(compression, input, limit, out);
@@ -143,10 +146,13 @@ Result<Bytes> Decompress(Compression compression, std::string_view input, size_t
     return Status(Reason::kLimitExceeded,
                   "the records decompress to more than " + std::to_string(limit) + " bytes; send smaller batches or requests");
   }
-  return out.Finish();
+  return Decompressed{.records = out.Finish(), .portable = outcome == Outcome::kComplete && HasPortableFraming(compression, input)};
 }
 
 bool HasPortableFraming(Compression compression, std::string_view input) {
+  if (compression == Compression::kSnappy && input.starts_with(kSnappyFramingMagic)) {
+    return input.substr(kSnappyFramingMagic.size()).starts_with(std::string_view("\0\0\0\1\0\0\0\1", 8));  // both versions are 1
+  }
   Reader frame(input);
   const auto magic = frame.Int<uint32_t>();
   const auto flags = frame.Int<uint8_t>();

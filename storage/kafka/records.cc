@@ -67,12 +67,12 @@ bool IsPortable(const ParsedRecord& record, int32_t index) {
 }
 
 // Returns the size of the RecordSet, which is at most `bytes_max`, and writes it unless `out` is null.
-std::optional<size_t> Convert(std::string_view batch, std::string_view records, char* out, size_t bytes_max) {
+std::optional<size_t> Convert(std::string_view batch, const Decompressed& content, char* out, size_t bytes_max) {
   Reader front(batch);
   const BatchHeader header = ReadBatchHeader(front);
   if (!front.ok() || batch[BatchHeader::kMagicPosition] != BatchHeader::kMagic) return std::nullopt;
-  if (!HasPortableFraming(header.compression(), front.rest())) return std::nullopt;
-  Reader reader(records);
+  if (!content.portable) return std::nullopt;
+  Reader reader(content.records.view());
   ParsedRecord record;
   size_t bytes = 0;
   for (int32_t index = 0; index < header.records_count; ++index) {
@@ -130,8 +130,8 @@ void AppendFlotillaRecord(const ParsedRecord& record, OutputBuffer& out) {
   out.SetEnd(PutFlotillaRecord(out.Reserve(ProtoBytesSize(size)), record, size));
 }
 
-std::optional<size_t> PortableRecordSetBytes(std::string_view batch, std::string_view records) {
-  return Convert(batch, records, nullptr, kBatchBytesMax);
+std::optional<size_t> PortableRecordSetBytes(std::string_view batch, const Decompressed& content) {
+  return Convert(batch, content, nullptr, kBatchBytesMax);
 }
 
 Status ToRecordSet(std::string_view batch, char* out, size_t bytes) {
@@ -139,8 +139,8 @@ Status ToRecordSet(std::string_view batch, char* out, size_t bytes) {
   const BatchHeader header = ReadBatchHeader(reader);
   // A record with canonical varints is less than five times as large in Kafka's format as in Flotilla's.
   size_t bytes_left = 5 * bytes;
-  const Result<Bytes> records = Decompress(header.compression(), reader.rest(), bytes_left);
-  if (records.ok() && Convert(batch, records->view(), out, bytes) == bytes) return {};
+  const Result<Decompressed> content = Decompress(header.compression(), reader.rest(), bytes_left);
+  if (content.ok() && Convert(batch, *content, out, bytes) == bytes) return {};
   return {Reason::kCorruptMessage, "it is no valid, portable Kafka batch of " + std::to_string(bytes) + " uncompressed bytes"};
 }
 

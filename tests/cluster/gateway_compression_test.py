@@ -79,6 +79,14 @@ class CompressionTest(GatewayScene):
             self.assertEqual(node.client.values(self.topic), VALUES[:50])
         self.assertEqual(self.flotilla("consume", self.topic, "--until-end").encode().splitlines(), VALUES[:50])
 
+    def test_a_native_fetch_decompresses_no_more_than_its_limit(self):
+        self.create_topic()
+        connection, batch = self.raw_connection(), record_batch(b"0" * 300_000, compressed=True)
+        for _ in range(10):
+            self.assertEqual(raw_produce(connection, self.topic, batch).error, 0)
+        fetched = self.client.fetch(self.topic, accepted_codecs=[records_pb2.CODEC_LZ4], max_bytes=1_000_000)
+        self.assertEqual([one.codec for one in fetched.batches], [records_pb2.CODEC_LZ4] * 3)
+
     def test_a_retry_a_search_by_time_and_a_trim_work_inside_stored_batches(self):
         self.create_topic()
         connection = self.raw_connection()

@@ -8,6 +8,7 @@ import sys
 
 from backup_scene import contents
 from flotilla.v1 import produce_pb2
+from kafka_records import raw_produce, record_batch
 from nodes import Cluster, cli, spawn, wait_until
 from scene import long_scene, main
 from tier_scene import TierScene, some_values, start_cluster, wait_until_evicted
@@ -46,6 +47,18 @@ class TierCopiesTest(TierScene):
         wait_until("the store has one cluster again", lambda: len({path.parts[-4] for path in self.place.glob("*/*/*/*")}) == 1)
         self.run_on(new, "topic", "create", self.topic)
         self.assertIn("these topics exist", self.run_on(new, *restore, code=5))
+
+    def test_compressed_kafka_batches_are_read_from_the_store(self):
+        self.create_tiered()
+        values = [b"%d " % number * 100 for number in range(20)]
+        self.assertEqual(raw_produce(self.raw_connection(self.extra_gateway()), self.topic, record_batch(*values, compressed=True)).error, 0)
+        wait_until_evicted(self.client, self.topic)
+        self.assertEqual(self.client.values(self.topic), values)
+        exported = self.run_on(None, "export", self.topic, "--from", self.place)
+        self.assertEqual([json.loads(line)["value"].encode() for line in exported.splitlines()], values)
+        new = self.enterContext(Cluster(1))
+        self.run_on(new, "tier", "restore", self.place, "--topics", self.topic)
+        self.assertEqual(new.nodes[0].client.values(self.topic), values)
 
     def test_a_lost_object_makes_a_restore_and_an_export_incomplete(self):
         self.create_tiered()

@@ -8,6 +8,7 @@
 #include "client/copy/backup/errors.h"
 #include "client/copy/backup/object_store.h"
 #include "client/copy/patterns.h"
+#include "storage/kafka/records.h"
 
 namespace flotilla::copy {
 namespace {
@@ -33,6 +34,14 @@ Batch BatchOfEntry(const storage::Entry& entry) {
           .content = storage::RecordsOf(entry.payload)};
 }
 
+// A Kafka batch becomes LZ4, as it does when a node serves it. The entry's checksum was verified.
+Result<Batch> WithoutKafkaCodec(Batch batch) {
+  if (batch.codec != client::Codec::kKafka) return batch;
+  const flotilla::Result<Bytes> records = kafka_batch::ToRecordSet(batch.content.view(), batch.uncompressed_bytes);
+  if (!records.ok()) return ErrorOfStore(records.status());
+  return WithRecords(std::move(batch), *records, client::Codec::kLz4);
+}
+
 }  // namespace
 
 Result<Chunk> ReadPiece(const tier::PartitionObjects& objects, const LogPiece& piece, const tier::Footer& footer, Offset offset) {
@@ -45,7 +54,10 @@ Result<Chunk> ReadPiece(const tier::PartitionObjects& objects, const LogPiece& p
   tier::HideAborted(footer.aborted, *entries);
   Chunk chunk{.first_offset = SignedOffset(first->extent.first), .end_offset = SignedOffset((end - 1)->extent.end)};
   for (const storage::Entry& entry : *entries) {
-    if (entry.header.has_records()) chunk.batches.push_back(BatchOfEntry(entry));
+    if (!entry.header.has_records()) continue;
+    Result<Batch> batch = WithoutKafkaCodec(BatchOfEntry(entry));
+    if (!batch.ok()) return batch.error();
+    chunk.batches.push_back(*std::move(batch));
   }
   const int64_t end_offset = std::min(chunk.end_offset, SignedOffset(piece.end));
   return SliceChunk(std::move(chunk), SignedOffset(offset), end_offset);

@@ -105,8 +105,9 @@ class FetchOperation {
 
   // A partition with prefetched records is read too, without records. That checks the user's grants and the partition's offsets.
   Task<void> Read() {
+    const bool kafka_batches = plan_.whole_batches && StoredCompressionMax(context_) != kafka_batch::Compression::kNone;
     PartitionReader reader(context_.loop(), context_.cluster(), context_.metadata(), context_.caller(),
-                           {.read_committed = read_committed(), .kafka_batches = true});
+                           {.read_committed = read_committed(), .kafka_batches = kafka_batches});
     const std::span<PartitionRead> reads(reads_);
     const MonotonicTime wait_end = context_.loop().Now() + plan_.poll.wait;
     for (size_t i = 0; i < reads_.size(); ++i) {

@@ -13,6 +13,7 @@ size_t FetchPlan::PartitionBytesMax(int32_t requested) const {
 FetchPlan PlanFetch(const wire::FetchRequest& request, const FetchConditions& conditions) {
   FetchPlan plan;
   const size_t affordable = std::clamp(conditions.free_memory_bytes / kFetchShareOfFreeMemory, kUnbudgetedFetchBytes, kFetchBytesMax);
+  plan.whole_batches = affordable >= kWholeBatchBytes;
   plan.bytes_max = std::min(static_cast<size_t>(std::max(request.max_bytes, 1)), affordable);
   const size_t lagging = std::min(conditions.lagging_partitions.value_or(conditions.partitions), conditions.partitions);
   plan.partition_bytes_max = std::max(plan.bytes_max / std::max<size_t>(lagging, 1), kUnbudgetedFetchBytes);

@@ -23,6 +23,8 @@ struct FetchPlan {
 
   // False: the consumer had caught up, so a read without waiting would probably find nothing.
   bool reads_first = true;
+  // The node may return a compressed Kafka batch whole, even beyond the limits. False: memory is short, so the node splits it.
+  bool whole_batches = false;
   // The records of the response.
   size_t bytes_max = 0;
   // Lowers the request's limits for single partitions. A node reads each partition up to its limit, and discards what exceeds `bytes_max`.

@@ -58,8 +58,9 @@ Task<void> ReadAhead::Read(std::vector<FetchKey> keys, FetchPlan plan, Caller ca
   const MemoryBudget::Reservation in_flight = dependencies_.memory.Take(ReadBytesMax(all, bytes_max));
   const FetchKey any = keys.empty() ? FetchKey() : keys.front();  // all are of one request
   const bool read_committed = any.isolation_level == wire::kReadCommitted;
+  const bool kafka_batches = plan.whole_batches && any.stored_compression_max != kafka_batch::Compression::kNone;
   PartitionReader reader(dependencies_.loop, dependencies_.cluster, dependencies_.metadata, caller,
-                         {.read_committed = read_committed, .kafka_batches = true});
+                         {.read_committed = read_committed, .kafka_batches = kafka_batches});
   co_await reader.ReadAvailable(all, bytes_max);
 
   FetchEncoder encoder(dependencies_.loop, dependencies_.workers, dependencies_.metadata,

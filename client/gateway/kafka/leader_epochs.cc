@@ -10,7 +10,7 @@ namespace flotilla::gateway::kafka {
 // A binary search, since the term never falls from one batch to the next.
 Task<void> FindEndOfEpoch(Context& context, int32_t epoch, OffsetLookup& end) {
   if (!WasRecoveredSince(epoch, end.term)) co_return;
-  PartitionReader reader(context.loop(), context.cluster(), context.metadata(), context.caller(), {.kafka_batches = true});
+  PartitionReader reader(context.loop(), context.cluster(), context.metadata(), context.caller(), {.read_committed = false});
   int64_t low = 0;
   while (low < end.offset) {
     PartitionRead read{.topic = end.topic, .partition = end.partition, .offset = low + (end.offset - low) / 2};

@@ -21,6 +21,8 @@ inline constexpr size_t kInFlightRequestsMax = 16;
 inline constexpr size_t kInFlightBytesMax = size_t{16} << 20;
 // A Produce request whose batches grow by more than this when they are transcoded is not overlapped with the next one.
 inline constexpr size_t kPipelinedGrowthBytesMax = size_t{4} << 20;
+// Responses wait for the next one of their connection only up to this size. They count against no budget meanwhile.
+inline constexpr size_t kUnwrittenResponseBytesMax = size_t{4} << 10;
 // Per partition, as in Kafka.
 inline constexpr int kIdempotentBatchesInFlightMax = 5;
 static_assert(kInFlightRequestsMax >= kIdempotentBatchesInFlightMax);
@@ -35,6 +37,8 @@ inline constexpr size_t kFetchBytesMax = size_t{16} << 20;
 inline constexpr size_t kFetchShareOfFreeMemory = 4;
 // A Fetch response may have this size even without free memory. A long poll reads no more, because it holds no memory while it waits.
 inline constexpr size_t kUnbudgetedFetchBytes = size_t{128} << 10;
+// A compressed batch is fetched whole only while a response may have this size, which is the default of max.message.bytes.
+inline constexpr size_t kWholeBatchBytes = size_t{1} << 20;
 // A larger fetch.min.bytes counts as this. It raises what a long poll reads.
 inline constexpr size_t kFetchMinBytesMax = size_t{1} << 20;
 // Only a response of this size is followed by a read-ahead. Checking the records later costs the leader a round trip to a follower.

@@ -224,7 +224,8 @@ Task<void> Session::Process(Frame frame) {
   if (is_pipelined && !next->handled) {
     co_await Yield(loop_);
   }
-  const bool more_follows = is_pipelined && next->handled && reply.close_reason.empty();
+  const bool is_small = SizeOf(unwritten_) + SizeOf(reply.frame) <= kUnwrittenResponseBytesMax;
+  const bool more_follows = is_pipelined && next->handled && is_small && reply.close_reason.empty();
   co_await Respond(reply, more_follows);
   last_active_ = loop_.Now();
   if (api != nullptr) metrics_.latencies.at(api->name).Record(last_active_ - received_at);

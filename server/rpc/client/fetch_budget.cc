@@ -59,6 +59,10 @@ Result<FetchBudget::Left> FetchBudget::Fill(size_t bytes_max, broker::FetchedPar
   return Left{.batches = std::move(batches), .refused = std::move(cursor.refused)};
 }
 
+size_t FetchBudget::SizeOf(const partition::FetchedBatch& batch) const {
+  return reader_.codecs.Has(batch.header.codec) ? batch.records.size() : batch.header.uncompressed_bytes;
+}
+
 // The budget for the records of the next batch.
 size_t FetchBudget::BytesFor(const Cursor& cursor) const {
   const size_t asked = begun_ ? std::min(bytes_left_, cursor.bytes) : cursor.alone;
@@ -66,7 +70,7 @@ size_t FetchBudget::BytesFor(const Cursor& cursor) const {
 }
 
 Result<bool> FetchBudget::Take(const partition::FetchedBatch& batch, Cursor* cursor) {
-  const size_t bytes = reader_.codecs.Has(batch.header.codec) ? batch.records.size() : batch.header.uncompressed_bytes;
+  const size_t bytes = SizeOf(batch);
   if (bytes <= BytesFor(*cursor)) return TakeWhole(batch, cursor);
   // A part would be uncompressed, and Kafka's consumers take a batch beyond their limit.
   const bool is_kafka_batch = batch.header.codec == partition::Codec::kKafka && reader_.codecs.Has(batch.header.codec);
@@ -90,7 +94,7 @@ Result<bool> FetchBudget::TakeWhole(const partition::FetchedBatch& batch, Cursor
       partition::CompressFetchedBatch(partition::Codec::kLz4, &taken);
     }
   }
-  Put(std::move(taken), cursor);
+  Put(std::move(taken), SizeOf(batch), cursor);
   return true;
 }
 
@@ -132,12 +136,11 @@ Result<bool> FetchBudget::TakePart(const partition::FetchedBatch& batch, Cursor*
     cursor->refused = part.status();
     return false;
   }
-  Put(*std::move(part), cursor);
+  Put(*std::move(part), run.bytes, cursor);
   return first + run.records == batch.record_count;
 }
 
-void FetchBudget::Put(partition::FetchedBatch batch, Cursor* cursor) {
-  const size_t bytes = batch.records.size();
+void FetchBudget::Put(partition::FetchedBatch batch, size_t bytes, Cursor* cursor) {
   bytes_left_ = Without(bytes_left_, bytes);
   receivable_left_ = Without(receivable_left_, bytes + kBatchFrameBytes);
   cursor->bytes = Without(cursor->bytes, bytes);

@@ -75,7 +75,10 @@ class FetchBudget {
   Result<bool> Take(const partition::FetchedBatch& batch, Cursor* cursor);
   Result<bool> TakeWhole(const partition::FetchedBatch& batch, Cursor* cursor);
   Result<bool> TakePart(const partition::FetchedBatch& batch, Cursor* cursor);
-  void Put(partition::FetchedBatch batch, Cursor* cursor);
+  // `bytes` count against the limits.
+  void Put(partition::FetchedBatch batch, size_t bytes, Cursor* cursor);
+  // As stored, or else decompressed. That also bounds the memory and the work for a batch that is compressed again.
+  size_t SizeOf(const partition::FetchedBatch& batch) const;
   size_t BytesFor(const Cursor& cursor) const;
 
   const Reader reader_;

@@ -30,6 +30,11 @@ TEST(FetchPlanTest, OnlyAConsumerThatHasCaughtUpStartsWithALongPoll) {
   EXPECT_EQ(plan.poll.bytes_max, 128 * kOneKiB);
 }
 
+TEST(FetchPlanTest, BatchesAreSplitWhileMemoryIsShort) {
+  EXPECT_TRUE(PlanFetch(JavaDefaultFetch(), {.partitions = 1, .free_memory_bytes = 4 * kOneMiB}).whole_batches);
+  EXPECT_FALSE(PlanFetch(JavaDefaultFetch(), {.partitions = 1, .free_memory_bytes = 3 * kOneMiB}).whole_batches);
+}
+
 TEST(FetchPlanTest, ARequestWithoutMinBytesOrMaxWaitNeverPolls) {
   for (const wire::FetchRequest& request : {wire::FetchRequest{.max_wait_ms = 500}, wire::FetchRequest{.min_bytes = 1}}) {
     const FetchPlan plan = PlanFetch(request, {.partitions = 3, .lagging_partitions = 0});

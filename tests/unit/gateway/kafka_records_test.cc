@@ -193,7 +193,9 @@ TEST(KafkaRecordsTest, ABatchThatSomeConsumerWouldMisreadIsRecompressed) {
   const std::vector<std::pair<Compression, std::string>> cases = {
       {Compression::kGzip, Gzip(LargeRecord() + LargeRecord())},                  // the offset delta 0 twice
       {Compression::kGzip, Gzip(LargeRecord() + Hex("0e 00 00 8200 01 00 00"))},  // an overlong varint
-      {Compression::kZstd, zstd + Hex("502a4d18 00000000")},                      // a skippable frame follows
+      {Compression::kGzip, Gzip(TwoRecords().substr(0, 500)) + Gzip(TwoRecords().substr(500))},
+      {Compression::kGzip, Gzip("") + Gzip(TwoRecords())},
+      {Compression::kZstd, zstd + Hex("502a4d18 00000000")},  // a skippable frame follows
   };
   for (size_t i = 0; i < cases.size(); ++i) {
     const std::string batch = BatchOfTwo(cases[i].first, cases[i].second);
@@ -207,6 +209,7 @@ TEST(KafkaRecordsTest, FramesThatTheJavaClientCannotReadAreNotPortable) {
   EXPECT_TRUE(kafka_batch::HasPortableFraming(Compression::kLz4, Hex("04224d18 60")));
   EXPECT_FALSE(kafka_batch::HasPortableFraming(Compression::kLz4, Hex("04224d18 40"))) << "linked blocks";
   EXPECT_FALSE(kafka_batch::HasPortableFraming(Compression::kLz4, Hex("04224d18 61"))) << "a dictionary";
+  EXPECT_FALSE(kafka_batch::HasPortableFraming(Compression::kSnappy, Hex("82534e4150505900 00000000 00000001"))) << "version 0";
   EXPECT_TRUE(kafka_batch::HasPortableFraming(Compression::kZstd, Hex("28b52ffd 00 88 010000")));
   EXPECT_FALSE(kafka_batch::HasPortableFraming(Compression::kZstd, Hex("28b52ffd 00 90 010000"))) << "a window of 256 MiB";
 }

@@ -4,6 +4,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <memory>
 #include <set>
@@ -204,6 +205,24 @@ TEST_F(SessionTest, ProduceRequestsOverlapAndAreAnsweredInOrder) {
   EXPECT_THAT(Answered(), IsEmpty());
   End({1});
   EXPECT_THAT(Answered(), ElementsAre(1, 2, 3, 4, 5));
+}
+
+TEST_F(SessionTest, AClientThatReadsNoResponsesIsNotReadFurther) {
+  constexpr int32_t kRequests = 50'000;  // their responses exceed the socket's buffer
+  Connect();
+  SendProduce(0);
+  std::string unsent;
+  for (int32_t id = 1; id <= kRequests; ++id) {
+    script_.may_end.insert(id);
+    unsent += FrameOf(id, wire::ProduceRequest{.acks = -1});
+  }
+  size_t started = 0;
+  do {
+    started = script_.started.size();
+    unsent.erase(0, static_cast<size_t>(std::max<ssize_t>(::send(fd_, unsent.data(), unsent.size(), MSG_NOSIGNAL), 0)));
+    End({0});
+  } while (script_.started.size() > started);
+  EXPECT_LT(started, size_t{kRequests});
 }
 
 TEST_F(SessionTest, OtherRequestsRunAlone) {

@@ -128,19 +128,19 @@ ProduceResult TranscodeProduced(std::string_view records, const ProduceOptions& 
   if (auto error = CheckCompression(compression, options.api_version)) return *std::move(error);
 
   const bool compressed = compression != Compression::kNone;
-  const Result<Bytes> plain =
-      compressed ? Decompress(compression, reader.rest(), budget.bytes_left) : Result<Bytes>(Bytes(nullptr, reader.rest()));
+  Result<kafka_batch::Decompressed> plain = kafka_batch::Decompressed{.records = Bytes(nullptr, reader.rest())};
+  if (compressed) plain = Decompress(compression, reader.rest(), budget.bytes_left);
   if (!plain.ok()) {
     const bool too_large = plain.status().reason() == Reason::kLimitExceeded;
     return BatchError{.code = too_large ? ErrorCode::kMessageTooLarge : ErrorCode::kInvalidRecord,
                       .message = std::string(plain.status().message())};
   }
   if (compressed && options.nodes_store_kafka_batches) {
-    const size_t bytes = kafka_batch::PortableRecordSetBytes(records, plain->view()).value_or(0);
+    const size_t bytes = kafka_batch::PortableRecordSetBytes(records, *plain).value_or(0);
     if (records.size() < bytes) return MakeProducedBatch(header, client::Codec::kKafka, Bytes::Copy(records), bytes);
   }
   OutputBuffer record_set;
-  if (auto error = TranscodeRecords(plain->view(), header, record_set)) return *std::move(error);
+  if (auto error = TranscodeRecords(plain->records.view(), header, record_set)) return *std::move(error);
   const size_t bytes = record_set.size();
   Bytes frame = compressed ? CompressLz4(record_set.view()) : Bytes();
   if (frame.empty()) return MakeProducedBatch(header, client::Codec::kNone, record_set.Finish(), bytes);
