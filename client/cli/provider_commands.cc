@@ -23,17 +23,22 @@ struct ProviderOptions {
   std::string token_file;
 };
 
+// Whether it ends like "a=readers,b=readers". A group may have commas and equals signs too, as in "cn=ops,dc=example".
+bool HasSeveralMappings(std::string_view rule) {
+  const size_t comma = rule.rfind(',');
+  if (comma == std::string_view::npos || std::ranges::count(rule.substr(comma), '=') != 1) return false;
+  const size_t equals = rule.rfind('=', comma);
+  constexpr std::string_view kRoleCharacters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-@: ";
+  return equals != std::string_view::npos && rule.find_first_not_of(kRoleCharacters, equals + 1) == comma;
+}
+
 int AddProvider(Session& session, ProviderOptions& options) {
   v1::IdentityProvider& provider = *options.request.mutable_provider();
   if (provider.issuer().empty() && !options.in_cluster) return session.FailUsage("give --issuer, or --in-cluster for Kubernetes");
   for (const std::string& rule : options.roles) {
     const size_t equals = rule.rfind('=');
     if (equals == std::string::npos) return session.FailUsage("--role '" + Excerpt(rule) + "' is not GROUP=ROLE; the group * is everybody");
-    // A group may be a distinguished name, such as "cn=ops,dc=example".
-    const size_t comma = rule.rfind(',', equals);
-    if (comma != std::string::npos && rule.find('=') < comma && rule.find('=', comma) == equals) {
-      return session.FailUsage("--role '" + Excerpt(rule) + "' has several mappings; repeat --role for each");
-    }
+    if (HasSeveralMappings(rule)) return session.FailUsage("--role '" + Excerpt(rule) + "' has several mappings; repeat --role for each");
     v1::RoleRule& added = *provider.add_role_rules();
     added.set_group(TrimSpace(rule.substr(0, equals)));
     added.set_role(TrimSpace(rule.substr(equals + 1)));

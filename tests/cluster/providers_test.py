@@ -195,6 +195,7 @@ class ProvidersTest(AccessScene):
         self.do(f"acl grant role:readers read topic:{self.topic}")
         mappings = ["--role analysts=readers"] + [f"--role cn=group{n},dc=example=readers" for n in range(3)]
         self.assert_ends(self.add("--role a=readers,b=readers"), EXIT_USAGE, "repeat --role")
+        mappings.insert(1, "--role cn=R&D,Europe=readers")  # one group, because R&D cannot be a role
         self.assert_ends(self.add(" ".join(mappings)))
         who = self.bearing(self.provider.token("ann", groups="analysts"))
         with ThreadPoolExecutor() as pool:

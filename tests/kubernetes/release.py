@@ -32,7 +32,10 @@ class Release:
         return run("helm", "-n", self.namespace, command, "flotilla", *arguments)
 
     def upgrade(self, *arguments):
-        self.helm("upgrade", CHART, *SMALL, "--wait", "--wait-for-jobs", "--timeout=6m", *arguments)
+        try:
+            self.helm("upgrade", CHART, *SMALL, "--wait", "--wait-for-jobs", "--timeout=6m", *arguments)
+        except AssertionError as error:
+            raise AssertionError(f"{error}\n{self.kubectl('logs', '--selector=job-name', '--prefix', '--ignore-errors')}") from None
 
     def flotilla(self, *arguments, pod=1, stdin=""):
         return self.kubectl("exec", "-i", f"flotilla-{pod}", "-c", "node", "--", "flotilla", *arguments, stdin=stdin)
