@@ -13,7 +13,8 @@ from nodes import PATIENCE_S
 from scene import main
 
 CODECS = ["gzip", "snappy", "lz4", "zstd"]
-VALUES = [json.dumps({"order": number, "state": "shipped", "lines": [{"item": number * 7919 % 1000}] * 20}).encode() for number in range(2000)]
+VALUES = [json.dumps({"order": number, "state": "shipped", "lines": [{"item": number * 7919 % 1000}] * 20}).encode()
+          for number in range(2000)]
 
 
 class CompressionTest(GatewayScene):

@@ -51,7 +51,8 @@ class TierCopiesTest(TierScene):
     def test_compressed_kafka_batches_are_read_from_the_store(self):
         self.create_tiered()
         values = [b"%d " % number * 100 for number in range(20)]
-        self.assertEqual(raw_produce(self.raw_connection(self.extra_gateway()), self.topic, record_batch(*values, compressed=True)).error, 0)
+        connection = self.raw_connection(self.extra_gateway())
+        self.assertEqual(raw_produce(connection, self.topic, record_batch(*values, compressed=True)).error, 0)
         wait_until_evicted(self.client, self.topic)
         self.assertEqual(self.client.values(self.topic), values)
         exported = self.run_on(None, "export", self.topic, "--from", self.place)

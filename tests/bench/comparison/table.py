@@ -63,8 +63,8 @@ def memory_notes(results: Results) -> list[str]:
     new, reused = (results.median(Figure(MACHINE, f"{kind}_memory_s_per_gb"), MACHINE) for kind in ("new", "reused"))
     if new is None or reused is None or new - reused < SLOW_MEMORY_S_PER_GB:
         return []
-    return [f"Free memory was slow to touch: {new:.1f} s/GB, against {reused:.1f} for memory that was just freed. So the memory for the page "
-            "cache of Kafka and NATS was touched before each measurement."]
+    return [f"Free memory was slow to touch: {new:.1f} s/GB, against {reused:.1f} for memory that was just freed. So the memory for the "
+            "page cache of Kafka and NATS was touched before each measurement."]
 
 
 def notes(results: Results) -> list[str]:
