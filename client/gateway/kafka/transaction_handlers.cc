@@ -205,7 +205,7 @@ Task<client::Error> EndLastTransaction(Context& context, const wire::EndTxnReque
   if (!current.ok()) co_return current.error();
   const ProducerState& state = *current;
   const client::Result<bool> ended = co_await EndTransactionOf(context, request, state);
-  const client::Error error = ended.error();
+  const client::Error& error = ended.error();
   // The transaction timed out, or a new producer aborted it, between the two calls.
   if (current->open && error.reason() == "TRANSACTION_ENDED" && error.Metadata("abort_reason").value_or("REQUESTED") != "REQUESTED") {
     co_return client::Error(error.code(), client::reasons::kFenced, client::Retry::kNever, std::string(error.message()));
