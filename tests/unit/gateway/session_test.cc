@@ -225,6 +225,23 @@ TEST_F(SessionTest, AClientThatReadsNoResponsesIsNotReadFurther) {
   EXPECT_LT(started, size_t{kRequests});
 }
 
+TEST_F(SessionTest, ResponsesAreWrittenWhileFurtherRequestsAreReady) {
+  constexpr int32_t kRequests = 2'000;  // they fit into the socket's buffer
+  Connect();
+  std::string requests;
+  for (int32_t id = 1; id <= kRequests; ++id) {
+    script_.may_end.insert(id);
+    requests += FrameOf(id, wire::ProduceRequest{.acks = -1});
+  }
+  SendProduce(0);
+  SendBytes(requests);
+  script_.may_end.insert(0);
+  script_.changed.NotifyAll();
+  char byte = 0;
+  while (::recv(fd_, &byte, 1, 0) < 0 && script_.started.size() < kRequests) RunUntilDone(loop_, Yield(loop_));
+  EXPECT_LT(script_.started.size(), kRequests / 2);
+}
+
 TEST_F(SessionTest, OtherRequestsRunAlone) {
   Connect();
   SendProduce(1);
