@@ -91,17 +91,20 @@ size_t ColdReads::ChunkBytesMax() const { return std::min(kChunkBytesMax, bytes_
 
 // The chunk has the block with `offset`, and following ones that no other chunk has.
 ColdReads::Slots::iterator ColdReads::AddChunk(const ColdRead& read, const Footer& footer, Offset offset, size_t bytes_max) {
+  const auto first_block = FirstEndingAfter(footer.blocks, offset);
+  const Offset first = first_block->extent.first;
+  const auto before = slots_.lower_bound({.group = read.group, .end = first});
+  const bool follows = before != slots_.end() && before->first < Key{.group = read.group, .end = first + 1};
+  // A reader that had to wait for the next object's footer keeps the size that its downloads had reached.
+  if (follows && first_block == footer.blocks.begin()) bytes_max = std::max(bytes_max, before->second.wanted_bytes);
   std::vector<Block> blocks;
   size_t bytes = 0;
-  for (auto block = FirstEndingAfter(footer.blocks, offset); block != footer.blocks.end(); ++block) {
+  for (auto block = first_block; block != footer.blocks.end(); ++block) {
     if (bytes != 0 && bytes + block->size > bytes_max) break;
     if (FindChunk(read.group, footer, block->extent.first) != slots_.end()) break;
     bytes += block->size;
     blocks.push_back(*block);
   }
-  const Offset first = blocks.front().extent.first;
-  const auto before = slots_.lower_bound({.group = read.group, .end = first});
-  const bool follows = before != slots_.end() && before->first < Key{.group = read.group, .end = first + 1};
   const auto download = [objects = read.objects, object = footer.object, blocks]() -> Result<Content> {
     FLOTILLA_ASSIGN_OR_RETURN(Entries entries, objects.ReadBlocks(object, blocks));
     return Content{.entries = std::move(entries)};

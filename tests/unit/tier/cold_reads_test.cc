@@ -1,4 +1,4 @@
-// The cache of cold reads, on real threads.
+// The cache of cold reads.
 #include "server/tier/cold_reads.h"
 
 #include <gmock/gmock.h>
@@ -9,6 +9,7 @@
 #include "raft/node/thread_executor.h"
 #include "raft/node/thread_pool.h"
 #include "server/tier/guarded_store.h"
+#include "tests/support/manual_executor.h"
 #include "tests/unit/tier/uploaded_log.h"
 
 namespace flotilla::tier {
@@ -83,6 +84,20 @@ TEST_F(ColdReadsTest, ReadersShareDownloadsWhichGrow) {
   EXPECT_EQ(committed.get(), 999U);
   EXPECT_LT(Downloaded(), uploading_.written_bytes * 11 / 10);
   EXPECT_LT(Requests(), 100U);
+}
+
+TEST_F(ColdReadsTest, DownloadsKeepTheirSizeWhenFootersArriveLate) {
+  raft::ManualExecutor queue;  // downloads run only while the reader waits for one
+  ColdReads reads(100 * limits::kMiB, queue, queue, clock_);
+  ColdRead read{.group = GroupId{1}, .objects = log_->objects, .manifest = log_->manifest, .offset = {}, .bytes_max = 1};
+  while (read.offset < log_->manifest.local_start().offset) {
+    if (const auto entries = reads.Read(read, nullptr)) {
+      read.offset = (*entries)->front().header.end_offset();
+    } else {
+      ASSERT_TRUE(queue.RunOne());
+    }
+  }
+  EXPECT_LT(Requests(), 60U);
 }
 
 TEST_F(ColdReadsTest, ManyReadersFinishWithinASmallCache) {
