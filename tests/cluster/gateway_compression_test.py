@@ -118,7 +118,6 @@ class CompressionTest(GatewayScene):
         self.flotilla("backup", "restore", directory, "--topics", self.topic, "--as", "restored")
         self.assertEqual(self.client.values("restored"), VALUES[:50])
         self.flotilla("topic", "alter", self.topic, "--set", "cleanup=compact", "--yes")
-        self.cluster.wait_for_metadata()
         self.assertEqual(self.flotilla("get", self.topic, "k", "--timeout", "60s").encode().splitlines(), [VALUES[49]])
 
     def test_a_node_validates_a_kafka_batch_from_any_producer(self):

@@ -136,7 +136,8 @@ Result<KeyCalls::Call> KeyCalls::NewCall(PendingCall pending, const v1::TopicRef
   if (!metadata::IsCompacted(*topic)) {
     return Refuse(Refusal::kUnsupported, "topic " + Quoted(topic->name) +
                                              " is not compacted; to enable compaction: flotilla topic alter NAME --set cleanup=compact")
-        .With("topic", topic->name);
+        .With("topic", topic->name)
+        .With("setting", "cleanup");
   }
   const Caller* caller = pending.caller();
   if (caller == nullptr) return Status(Reason::kCancelled, "the call has ended");

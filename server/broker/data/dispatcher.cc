@@ -31,6 +31,10 @@ Status Lost(bool append) {
 
 FenceGate::Sender SenderOf(const ForwardAppend& append) { return {.producer_id = append.producer.producer_id, .chain = append.link.chain}; }
 
+Status SettingNotApplied(const std::string& name) {
+  return Status(Reason::kNoLeader, "the leader has not applied the setting " + name + " yet; retry shortly");
+}
+
 uint64_t FetchedBytesOf(const AttemptAnswer& answer) {
   uint64_t bytes = 0;
   if (const auto* read = std::get_if<partition::FetchResult>(&answer.result)) {
@@ -125,8 +129,9 @@ void Dispatcher::AdmitTransactional(uint64_t ticket, partition::Partition& parti
   const auto& append = std::get<ForwardAppend>(attempt.operation);
   // The first node has seen the setting. A retriable error here, before the partition takes the link of a chain, keeps the order.
   if (append.transaction != TransactionId{} && !partition.config().transactions) {
-    return Answer(ticket, {.status = Status(Reason::kNoLeader, "the leader has not applied the setting transactions yet; retry shortly")});
+    return Answer(ticket, {.status = SettingNotApplied("transactions")});
   }
+  if (append.key_condition && !partition.config().keeps_keys) return Answer(ticket, {.status = SettingNotApplied("cleanup")});
   const TransactionId to_enlist = append.from_coordinator ? TransactionId{} : append.transaction;
   if (to_enlist == TransactionId{} && transaction_gate_.idle()) return AppendHere(ticket, partition, std::move(attempt), std::move(fence));
   transaction_gate_.Admit(attempt.group, to_enlist, SenderOf(append), [this, ticket, attempt, fence](const Status& verdict) {

@@ -262,9 +262,10 @@ bool NamesWhatIsNotThere(const RawProduce& request, const metadata::Image& image
   const auto there = static_cast<int64_t>((*topic)->partitions.size());
   const int64_t mode_epoch = metadata::ModeStateOf(**topic).epoch;
   const bool has_kafka_batches = image.feature_level() >= feature::kKafkaBatches.level;
-  const auto is_ahead = [there, mode_epoch, has_kafka_batches](const RawItem& item) {
+  const auto is_ahead = [&](const RawItem& item) {
     return item.partition.value_or(0) >= there || (item.copy && item.copy->mode_epoch > mode_epoch) ||
-           (item.batch && item.batch->codec == v1::CODEC_KAFKA && !has_kafka_batches);
+           (item.batch && item.batch->codec == v1::CODEC_KAFKA && !has_kafka_batches) ||
+           ((item.expected_key_offset || item.expected_key_absent) && !metadata::IsCompacted(**topic));
   };
   return request.partition_count > there || std::any_of(request.items.begin(), request.items.end(), is_ahead);
 }

@@ -18,7 +18,7 @@
 
 namespace flotilla::broker {
 
-// Whether the request names what is not in the image: a topic, partitions of it, a mode epoch, or its setting `transactions`. They
+// Whether the request names what is not in the image: a topic, partitions of it, a mode epoch, or a setting that it needs. They
 // may have been created through another node a moment ago; an image that is newer may have them.
 bool NamesWhatIsNotThere(const RawProduce& request, const metadata::Image& image);
 

@@ -14,9 +14,10 @@
 namespace flotilla::broker {
 namespace {
 
-// A newer image may have it.
+// A newer image may have it: the topic, partition or node, or the setting that the call needs.
 bool IsMissing(const Status& status) {
   const Refusal refusal = RefusalOf(status);
+  if (refusal == Refusal::kUnsupported) return status.Detail("setting") == "cleanup";
   return refusal == Refusal::kTopicNotFound || refusal == Refusal::kPartitionNotFound || refusal == Refusal::kNodeNotFound;
 }
 

@@ -23,6 +23,7 @@ flotilla_test(
           read_end_test.cc
           replicas_test.cc
           routing_test.cc
+          stale_metadata_test.cc
           transaction_calls_test.cc
           transaction_gate_test.cc
           worker_calls_test.cc

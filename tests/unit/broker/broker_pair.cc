@@ -14,7 +14,7 @@ namespace flotilla::broker {
 // A broker with its disk, and its connection to the other one.
 class BrokerPair::Node final : public PeerNetwork, private ForwardSink {
  public:
-  Node(uint64_t number, const Clock& clock) : id_(number) {
+  Node(uint64_t number, const Clock& clock) : id_(number), clock_(clock) {
     BrokerOptions options;
     options.description = metadata::NodeCalled(number);
     options.cluster_name = "test";
@@ -32,6 +32,7 @@ class BrokerPair::Node final : public PeerNetwork, private ForwardSink {
 
   void SetPeers(const std::vector<Peer>& /*peers*/) override {}
   void Send(raft::Channel /*channel*/, raft::PeerMessage message) override {
+    if (clock_.Now() < mute_until) return;
     other->executor_.Post([this, sent = std::move(message)]() mutable { other->broker->Receive(std::move(sent)); });
   }
   void Forward(NodeId /*to*/, ForwardRequest request) override {
@@ -56,6 +57,7 @@ class BrokerPair::Node final : public PeerNetwork, private ForwardSink {
   }
 
   const NodeId id_;
+  const Clock& clock_;
   RememberedFile file_;
   raft::ManualExecutor executor_;
   raft::ManualExecutor readers_;
@@ -66,6 +68,7 @@ class BrokerPair::Node final : public PeerNetwork, private ForwardSink {
  public:
   Node* other = nullptr;
   bool forwards = true;
+  MonotonicTime mute_until;
   std::unique_ptr<Broker> broker;
 };
 
@@ -90,6 +93,8 @@ Broker& BrokerPair::node(NodeId id) { return *nodes_.at(id.value() - 1)->broker;
 void BrokerPair::LoseForwardedParts(bool lose) {
   for (const auto& each : nodes_) each->forwards = !lose;
 }
+
+void BrokerPair::LoseRaftMessagesToSecondNode(Duration duration) { nodes_[0]->mute_until = clock_.Now() + duration; }
 
 void BrokerPair::Run() {
   while (nodes_[0]->RunOne() || nodes_[1]->RunOne()) {
@@ -118,29 +123,33 @@ Result<std::string> BrokerPair::Await(const Pending& pending) {
   return pending.result->value();
 }
 
-void BrokerPair::Produce(const std::string& topic, uint32_t partition, const v1::RecordSet& records, partition::Codec codec) {
+v1::ProduceResult BrokerPair::Append(const std::string& topic, ProducePart part) {
   struct Sink final : ProduceSink {
     std::optional<v1::ProduceResponse> response;
     void OnProduced(uint64_t /*token*/, v1::ProduceResponse produced) override { response = std::move(produced); }
   };
+  Broker& first = node(NodeId{1});
+  ProduceCommand command;
+  command.topic.set_name(topic);
+  command.topic_id = first.metadata()->FindTopic(metadata::kDefaultNamespace, topic)->id;
+  command.items.emplace_back().parts.push_back(std::move(part));
+  Sink sink;
+  const std::unique_ptr<ProduceSession> session = first.OpenProduce(sink);
+  session->Submit(std::move(command), {.principal = "", .address = "", .deadline = clock_.Now() + std::chrono::seconds(30)}, 1);
+  for (Run(); !sink.response; Ticks(1)) {
+  }
+  return sink.response->results(0);
+}
+
+void BrokerPair::Produce(const std::string& topic, uint32_t partition, const v1::RecordSet& records, partition::Codec codec) {
   std::string bytes = records.SerializeAsString();
   partition::BatchClaims claims{.codec = codec, .record_count = static_cast<uint32_t>(records.records_size())};
   if (codec != partition::Codec::kNone) {
     claims.uncompressed_bytes = static_cast<uint32_t>(bytes.size());
     bytes = partition::CompressFrame(codec, bytes);
   }
-  partition::PreparedBatch batch = *partition::PrepareBatch(partition::RecordBuffer::CopyOf(bytes), claims);
-  Broker& first = node(NodeId{1});
-  ProduceCommand command;
-  command.topic.set_name(topic);
-  command.topic_id = first.metadata()->FindTopic(metadata::kDefaultNamespace, topic)->id;
-  command.items.emplace_back().parts.push_back({.partition = partition, .batch = std::move(batch)});
-  Sink sink;
-  const std::unique_ptr<ProduceSession> session = first.OpenProduce(sink);
-  session->Submit(std::move(command), {.principal = "", .address = "", .deadline = clock_.Now() + std::chrono::seconds(30)}, 1);
-  for (Run(); !sink.response; Ticks(1)) {
-  }
-  const v1::ProduceResult& result = sink.response->results(0);
+  const v1::ProduceResult result =
+      Append(topic, {.partition = partition, .batch = *partition::PrepareBatch(partition::RecordBuffer::CopyOf(bytes), claims)});
   CHECK(!result.has_error() && !result.placements(0).has_error()) << result.error().message();
 }
 

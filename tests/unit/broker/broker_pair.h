@@ -30,6 +30,8 @@ class BrokerPair {
 
   // From now on, reads and appends that a node forwards to the other one are lost.
   void LoseForwardedParts(bool lose = true);
+  // Node 2 gets no Raft messages for so long, so its metadata is stale.
+  void LoseRaftMessagesToSecondNode(Duration duration);
 
   // Runs all tasks and disk writes. No time passes.
   void Run();
@@ -38,7 +40,9 @@ class BrokerPair {
   Pending Begin(NodeId id, const std::string& method, const google::protobuf::MessageLite& request);
   // Ticks until the call is done.
   Result<std::string> Await(const Pending& pending);
-  // Appends through node 1, and waits for the acknowledgement.
+  // Appends through node 1, and waits for the result.
+  v1::ProduceResult Append(const std::string& topic, ProducePart part);
+  // The same for records that must be acknowledged.
   void Produce(const std::string& topic, uint32_t partition, const v1::RecordSet& records,
                partition::Codec codec = partition::Codec::kNone);
 

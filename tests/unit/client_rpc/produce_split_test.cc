@@ -374,6 +374,15 @@ TEST_F(CopySplitTest, ANewerEpochWaitsForTheMetadata) {
   EXPECT_TRUE(broker::NamesWhatIsNotThere(request, *image_));
 }
 
+TEST_F(ProduceSplitTest, AConditionOnAKeyWaitsForMetadataWithCompaction) {
+  RawProduce request;
+  request.topic.name = "orders";
+  RawItem& item = request.items.emplace_back();
+  EXPECT_FALSE(broker::NamesWhatIsNotThere(request, *image_));
+  item.expected_key_absent = true;
+  EXPECT_TRUE(broker::NamesWhatIsNotThere(request, *image_));
+}
+
 TEST_F(CopySplitTest, ItExcludesEveryOtherKindOfWrite) {
   std::vector<v1::ProduceRequest> requests(8, RequestOf({item_}));
   requests[0].mutable_items(0)->clear_partition();
