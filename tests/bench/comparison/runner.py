@@ -73,6 +73,11 @@ def expected_bytes(cell: Cell, length: Length) -> float:
     return length.records * workload.record_bytes or length.seconds * bytes_per_s
 
 
+def cached_copies(cell: Cell) -> int:
+    """How often the page cache holds each record. Flotilla writes directly, and its leaders read through the page cache."""
+    return int(WORKLOADS[cell.workload].read_back) if SYSTEMS[cell.system].ours else REPLICAS
+
+
 class Runner:
     def __init__(self, options: argparse.Namespace, results: Results, stack: contextlib.ExitStack) -> None:
         self._options = options
@@ -168,8 +173,8 @@ class Runner:
         if cell.workload == FAILOVER:
             length, seconds_max = Length(seconds=max(options.seconds, 2)), seconds_max + FAILOVER_TIMEOUT_S
         with timeout(TIMEOUT_S + seconds_max), self._drivers.topic(cell.system, workload) as topic:
-            if not SYSTEMS[cell.system].ours:  # Flotilla writes directly
-                machine.prepare_page_cache(REPLICAS * expected_bytes(cell, length))
+            if copies := cached_copies(cell):
+                machine.prepare_page_cache(copies * expected_bytes(cell, length))
             topic.run(Length(seconds=RAMP_UP_SHARE * options.seconds))
             idle_pids = self._drivers.pids - {*topic.server_pids, *topic.client_pids}
             began, server_cpu, idle_cpu = time.monotonic(), machine.cpu_seconds(topic.server_pids), machine.cpu_seconds(idle_pids)
