@@ -188,7 +188,8 @@ std::vector<Setting> SettingsOf(GatewayConfig& target) {
        "Whether clients may skip authentication. Default: only without cluster.cert and cluster.api_key_file."},
       {"kafka.fetch_compression", ChoiceField(&own.fetch_compression, {"none", "lz4", "producer"}),
        "The compression of fetched batches: producer (as a Kafka producer sent them), none or lz4."},
-      {"kafka.threads", CountField(&target.threads, 0, 64), "The event loops that serve Kafka's connections. 0: one per core, at most 8."},
+      {"kafka.threads", CountField(&target.threads, 0, 64),
+       "The event loops that serve Kafka's connections, up to 64. 0: one per core, but at most 8."},
 
       {"http.listen", AddressField(&target.http_listen, kUsualHttpPort),
        "The address of the HTTP API and the console. Default: none. With it, Kafka is served only if kafka.listen or kafka.advertise is "

@@ -58,6 +58,15 @@ class RacksTest(unittest.TestCase):
         self.gateways[0].stop()
         wait_until("the others lead its partitions", lambda: set(leaders()) == {gateway.broker_id for gateway in self.gateways[1:]})
 
+    def test_a_rack_without_a_node_is_reported(self):
+        stray = self.cluster.add_gateway({"kafka": {"rack": "A"}})
+        stray.start()
+        self.flotilla("topic", "create", "orders")
+        for gateway in (self.gateways[0], stray):
+            confluent_kafka.Producer({"bootstrap.servers": gateway.address}).list_topics("orders", timeout=PATIENCE_S)
+        wait_until("the gateway warns", lambda: 'check kafka.rack, also its case: rack="A"' in stray.log_since_start())
+        self.assertNotIn("check kafka.rack", self.gateways[0].log_since_start())
+
     def test_nodes_count_what_crosses_racks(self):
         self.cluster.nodes[0].client.create_topic("orders", 1, 3)
         leader = self.cluster.leader_of("orders")

@@ -2,6 +2,8 @@
 // except that any thread may read the counts.
 #pragma once
 
+#include <glog/logging.h>
+
 #include <algorithm>
 #include <atomic>
 #include <cstdint>
@@ -10,6 +12,7 @@
 #include <utility>
 
 #include "client/gateway/cluster/live_gateways.h"
+#include "client/gateway/net/logging.h"
 #include "flotilla/v1/cluster.pb.h"
 
 namespace flotilla::gateway {
@@ -25,7 +28,11 @@ class NodeRacks {
 
   // Only the first page of the metadata lists the nodes.
   void Learn(const v1::GetMetadataResponse& metadata) {
-    if (!metadata.nodes().empty()) nodes_ = metadata.nodes();
+    if (metadata.nodes().empty()) return;
+    nodes_ = metadata.nodes();
+    const bool has_racks = std::ranges::any_of(nodes_, [](const v1::Node& node) { return !node.rack().empty(); });
+    if (own_rack_.empty() || !has_racks || std::ranges::count(nodes_, own_rack_, &v1::Node::rack) > 0) return;
+    LOG_FIRST_N(WARNING, 1) << "no node is in this gateway's rack; check kafka.rack, also its case: rack=" << Escaped(own_rack_);
   }
 
   // Of the preferred leader, which an election does not change. Valid until the next Learn.
