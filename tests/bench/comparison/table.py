@@ -64,7 +64,7 @@ def memory_notes(results: Results) -> list[str]:
     if new is None or reused is None or new - reused < SLOW_MEMORY_S_PER_GB:
         return []
     return [f"Free memory was slow to touch: {new:.1f} s/GB, against {reused:.1f} for memory that was just freed. So the memory for the "
-            "page cache of Kafka and NATS was touched before each measurement."]
+            "page cache was touched before each measurement."]
 
 
 def notes(results: Results) -> list[str]:
