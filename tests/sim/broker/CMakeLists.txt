@@ -42,7 +42,7 @@ flotilla_library(flotilla_broker_sim
     world.cc
   HEADERS light
   PUBLIC flotilla_sim_campaign flotilla_sim_computer flotilla_broker
-  PRIVATE flotilla_client_codec flotilla_partitioner flotilla_queues lz4 zstd)
+  PRIVATE flotilla_client_codec flotilla_kafka_wire flotilla_partitioner flotilla_queues lz4 zstd)
 
 flotilla_binary(flotilla-broker-sim SOURCES flotilla_broker_sim.cc LIBRARIES flotilla_broker_sim)
 

@@ -6,6 +6,11 @@
 
 #include <charconv>
 #include <string>
+#include <variant>
+
+#include "client/gateway/kafka/wire/fetch_records.h"
+#include "client/gateway/kafka/wire/produce_records.h"
+#include "storage/kafka/records.h"
 
 namespace flotilla::sim::broker {
 namespace {
@@ -18,6 +23,22 @@ std::string Compressed(v1::Codec codec, const std::string& bytes) {
   CHECK(lz4 ? LZ4F_isError(size) == 0 : ZSTD_isError(size) == 0);
   out.resize(size);
   return out;
+}
+
+// What a gateway makes of a Kafka producer's batch with LZ4. False: LZ4 does not make these records smaller.
+bool FillKafkaBatch(const v1::RecordSet& records, v1::RecordBatch* batch) {
+  const std::string plain = records.SerializeAsString();
+  const client::BatchView view{.append_timestamp_ms = kafka_batch::kNoTimestamp, .record_count = records.records_size(), .records = plain};
+  const Bytes sent = gateway::wire::TranscodeFetched({&view, 1}, {.end_offset = view.record_count, .compress_lz4 = true})->records;
+  gateway::wire::DecompressionBudget budget;
+  const gateway::wire::ProduceResult result = gateway::wire::TranscodeProduced(sent.view(), {.nodes_store_kafka_batches = true}, budget);
+  const auto& produced = std::get<gateway::wire::ProducedBatch>(result);
+  if (produced.codec != client::Codec::kKafka) return false;
+  batch->set_codec(v1::CODEC_KAFKA);
+  batch->set_record_count(produced.record_count);
+  batch->set_uncompressed_bytes(produced.uncompressed_bytes);
+  batch->set_compressed_records(std::string(produced.content.view()));
+  return true;
 }
 
 }  // namespace
@@ -36,7 +57,8 @@ uint64_t NumberIn(const v1::Record& record) {
 }
 
 void FillBatch(const v1::RecordSet& records, v1::Codec codec, v1::RecordBatch* batch) {
-  if (codec == v1::CODEC_NONE) {
+  if (codec == v1::CODEC_KAFKA && FillKafkaBatch(records, batch)) return;
+  if (codec == v1::CODEC_NONE || codec == v1::CODEC_KAFKA) {
     *batch->mutable_records() = records;
     return;
   }

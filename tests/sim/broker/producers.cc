@@ -11,7 +11,8 @@ constexpr Time kAgainAfter = 100 * kMillisecond;
 constexpr Time kLookAgain = 300 * kMillisecond;
 
 // Batches that cannot be divided among partitions are compressed now and then; sent again, a batch is the same.
-v1::Codec CodecFor(uint64_t first_record) {
+v1::Codec CodecFor(uint64_t first_record, const Swarm& swarm) {
+  if (first_record % 7 == 2 && !swarm.upgrades) return v1::CODEC_KAFKA;
   return first_record % 7 == 0 ? v1::CODEC_LZ4 : first_record % 7 == 1 ? v1::CODEC_ZSTD : v1::CODEC_NONE;
 }
 
@@ -223,7 +224,7 @@ v1::ProduceRequest IdempotentProducer::RequestOf(const Lane& lane, const Batch& 
     made = MakeRecord(record, record * 31 % (world_.swarm().value_bytes_max + 1));
     if (const std::string key = KeyOf(record); lane.partition < 0 && !key.empty()) made.set_key(key);
   }
-  FillBatch(records, lane.partition < 0 ? v1::CODEC_NONE : CodecFor(batch.records.front()), &out);
+  FillBatch(records, lane.partition < 0 ? v1::CODEC_NONE : CodecFor(batch.records.front(), world_.swarm()), &out);
   return request;
 }
 
@@ -425,7 +426,7 @@ void PlainProducer::Send() {
     *records.add_records() = MakeRecord(record, record * 31 % (world_.swarm().value_bytes_max + 1));
     world_.ledger().Attempt(record);
   }
-  FillBatch(records, CodecFor(open.records.front()), item.mutable_batch());
+  FillBatch(records, CodecFor(open.records.front(), world_.swarm()), item.mutable_batch());
   const int64_t correlation = next_correlation_++;
   world_.Tell(place_, "sends plainly ", topic.name, '/', open.partition, " records ", open.records.front(), "..", open.records.back(),
               " as #", correlation, ' ', v1::Acks_Name(open.acks), open.conditional ? " expecting " + std::to_string(open.expected) : "");

@@ -71,7 +71,8 @@ v1::ProduceRequest JobProducer::MakeBatch(std::vector<uint64_t>* numbers) {
   request.mutable_topic()->set_name(kJobTopic);
   v1::ProduceItem& item = *request.add_items();
   item.set_partition(partition);
-  FillBatch(records, OneOf<v1::Codec>(random_, {v1::CODEC_NONE, v1::CODEC_NONE, v1::CODEC_LZ4, v1::CODEC_ZSTD}), item.mutable_batch());
+  const v1::Codec kafka = world_.swarm().upgrades ? v1::CODEC_NONE : v1::CODEC_KAFKA;
+  FillBatch(records, OneOf<v1::Codec>(random_, {v1::CODEC_NONE, kafka, v1::CODEC_LZ4, v1::CODEC_ZSTD}), item.mutable_batch());
   return request;
 }
 

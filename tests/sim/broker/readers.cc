@@ -30,6 +30,7 @@ bool TakeFetched(World& world, const char* how, const PartitionName& partition, 
       return false;
     }
     if (batch.header.codec != partition::Codec::kNone) world.tally().Add("compressed batch read");
+    if (batch.header.codec == partition::Codec::kKafka) world.tally().Add("Kafka batch read");
     for (int i = 0; i < set->records_size(); ++i) {
       if (base + i >= *position) world.ledger().Saw(partition, base + i, NumberIn(set->records(i)), how);
     }

@@ -9,6 +9,7 @@
 #include "server/broker/client_api.h"
 #include "server/broker/disk/disk_fitness.h"
 #include "server/coordinator/locks/limits.h"
+#include "server/feature_levels.h"
 #include "server/partition/config.h"
 #include "server/tier/options.h"
 #include "storage/memory/memory_store.h"
@@ -82,7 +83,7 @@ struct Swarm {
   // The cluster is upgraded meanwhile, machine by machine. Programs know feature levels from 1 on, the newest up to this.
   bool upgrades = false;
   static constexpr uint32_t kFirstFeatureLevel = 2;  // of the program that the machines begin with
-  static constexpr uint32_t kNewestFeatureLevel = 8;
+  static constexpr uint32_t kNewestFeatureLevel = feature::kHighestLevel;
   // Two of five machines lose their disks at the same moment, and with them partitions their majorities.
   uint32_t lost_disks = 0;  // in one moment: 2, or 3, which is most of those that have the metadata
   Time hurt_for = 40 * kSecond;

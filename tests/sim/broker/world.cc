@@ -209,6 +209,7 @@ std::vector<std::string> ExpectedMet() {
           "subscription started",
           "credit granted",
           "compressed batch read",
+          "Kafka batch read",
           "offsets listed",
           "topic created",
           "topics listed",
