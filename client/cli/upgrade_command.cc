@@ -16,10 +16,10 @@ struct UpgradeOptions {
   bool dry_run = false;
 };
 
-// After the upgrade of only some nodes, the level that does not rise must not look like the end of the upgrade.
-void NameEarlierVersions(Session& session) {
+// After the upgrade of only some nodes, the level that all support must not look like the end of the upgrade.
+client::Error NameEarlierVersions(Session& session) {
   v1::ListNodesResponse listed;
-  if (!CallAllPages(session, v1::ListNodesRequest(), &listed).ok()) return;
+  if (client::Error error = CallAllPages(session, v1::ListNodesRequest(), &listed); !error.ok()) return error;
   int32_t highest = 0;
   for (const v1::Node& node : listed.nodes()) highest = std::max(highest, node.feature_level_max());
   for (const v1::Node& node : listed.nodes()) {
@@ -27,9 +27,13 @@ void NameEarlierVersions(Session& session) {
     session.Say("node " + std::to_string(node.node_id()) + " supports only level " + std::to_string(node.feature_level_max()) +
                 ", and others " + std::to_string(highest) + "; upgrade it, and run this again");
   }
+  return {};
 }
 
 int Upgrade(Session& session, const UpgradeOptions& options) {
+  if (options.level == 0) {
+    if (const client::Error error = NameEarlierVersions(session); !error.ok()) return session.Fail(error);
+  }
   v1::RaiseFeatureLevelRequest request;
   request.set_feature_level(options.level);
   request.set_validate_only(true);
@@ -48,7 +52,6 @@ int Upgrade(Session& session, const UpgradeOptions& options) {
     request.set_validate_only(false);
     if (const client::Error error = session.Call(request, &response); !error.ok()) return session.Fail(error);
   }
-  if (!rises && options.level == 0) NameEarlierVersions(session);
   if (session.json()) return session.PrintJson(response), kExitOk;
   if (!rises) {
     session.out() << "the cluster is at feature level " << after

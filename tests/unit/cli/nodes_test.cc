@@ -120,6 +120,7 @@ TEST_F(NodesCliTest, AFoundingSaysWhatItWaitsFor) {
 }
 
 TEST_F(NodesCliTest, AnUpgradeIsForGoodAndSoIsAskedFor) {
+  broker.Script("ListNodes", v1::ListNodesResponse());
   broker.Script("RaiseFeatureLevel", Level(1, 2));
   EXPECT_EQ(Run({"cluster", "upgrade", "--dry-run"}), kExitOk) << err;
   EXPECT_EQ(out, "the cluster would go from feature level 1 to 2\n");
@@ -137,6 +138,7 @@ TEST_F(NodesCliTest, AnUpgradeIsForGoodAndSoIsAskedFor) {
 }
 
 TEST_F(NodesCliTest, AnUpgradeWithNothingToDoSaysSo) {
+  broker.Script("ListNodes", v1::ListNodesResponse());
   broker.Script("RaiseFeatureLevel", Level(2, 2));
   EXPECT_EQ(Run({"cluster", "upgrade"}), kExitOk) << err;
   EXPECT_EQ(out, "the cluster is at feature level 2, the highest that every node supports\n");
@@ -151,9 +153,20 @@ TEST_F(NodesCliTest, AnUpgradeNamesTheNodesThatHoldTheLevelBack) {
     node.set_feature_level_max(level);
   }
   broker.Script("ListNodes", listed);
-  broker.Script("RaiseFeatureLevel", Level(2, 2));
-  EXPECT_EQ(Run({"cluster", "upgrade"}), kExitOk);
-  EXPECT_EQ(err, "node 2 supports only level 2, and others 3; upgrade it, and run this again\n");
+  for (const int32_t current : {1, 2}) {
+    broker.Script("RaiseFeatureLevel", Level(current, 2));
+    for (const char* flag : {"--dry-run", "--yes"}) {
+      EXPECT_EQ(Run({"cluster", "upgrade", flag}), kExitOk);
+      EXPECT_EQ(err, "node 2 supports only level 2, and others 3; upgrade it, and run this again\n");
+    }
+  }
+}
+
+TEST_F(NodesCliTest, AnUpgradeFailsIfItCannotListTheNodes) {
+  broker.Script("ListNodes", MakeError(v1::ERROR_REASON_INTERNAL, 13, v1::RETRY_NEVER, "no list"));
+  broker.Script("RaiseFeatureLevel", Level(1, 2));
+  EXPECT_NE(Run({"cluster", "upgrade", "--dry-run"}), kExitOk);
+  EXPECT_THAT(err, HasSubstr("no list"));
 }
 
 TEST_F(NodesCliTest, ADeadNodeLeadsNothingWhateverItLastReported) {
