@@ -9,10 +9,8 @@ set -euo pipefail
 umask 022
 ROOT=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 readonly ROOT USER_ID=9650
-fail() {
-  printf 'deploy/image.sh: %s\n' "$*" >&2
-  exit 1
-}
+# shellcheck source=deploy/messages.sh
+. "$ROOT/deploy/messages.sh"
 
 package='' output=$ROOT/build/packages
 while (($# > 0)); do

@@ -6,15 +6,8 @@
 set -euo pipefail
 ROOT=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 readonly ROOT
-say() { printf '==> %s\n' "$*"; }
-step() {
-  say "$1"
-  "${@:2}"
-}
-fail() {
-  printf 'deploy/package.sh: %s\n' "$*" >&2
-  exit 1
-}
+# shellcheck source=deploy/messages.sh
+. "$ROOT/deploy/messages.sh"
 # shellcheck source=deploy/packages.sh
 . "$ROOT/deploy/packages.sh"
 # shellcheck source=deploy/cmake/configure.sh

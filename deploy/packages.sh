@@ -1,6 +1,6 @@
 # shellcheck shell=bash
-# Which Debian packages Flotilla needs, and how to get those that are missing. Sourced by tests/run.sh and
-# deploy/demo.sh, which have the functions `say TEXT` and `step TEXT COMMAND...` that are used here.
+# Which Debian packages Flotilla needs, and how to get those that are missing. A script that sources this has the
+# functions `say TEXT` and `step TEXT COMMAND...`: its own, or those of messages.sh.
 
 # shellcheck disable=SC2034 # used by those who source this
 readonly BUILD_PACKAGES=(cmake ninja-build clang-22 ccache librocksdb-dev libgoogle-glog-dev

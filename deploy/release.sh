@@ -9,15 +9,8 @@ set -euo pipefail
 umask 022
 ROOT=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 readonly ROOT
-say() { printf '==> %s\n' "$*"; }
-step() {
-  say "$1"
-  "${@:2}"
-}
-fail() {
-  printf 'deploy/release.sh: %s\n' "$*" >&2
-  exit 1
-}
+# shellcheck source=deploy/messages.sh
+. "$ROOT/deploy/messages.sh"
 # shellcheck source=deploy/packages.sh
 . "$ROOT/deploy/packages.sh"
 
@@ -75,7 +68,7 @@ command -v mvn >/dev/null || needed+=(maven)
 command -v javac >/dev/null || needed+=(default-jdk-headless)
 command -v npm >/dev/null || needed+=(npm)
 ensure_packages "${needed[@]}"
-commit=$(git describe --always --dirty --abbrev=12 --exclude='*')
+commit=$(git describe --always --dirty --abbrev=12 --exclude='*') # as cmake/version.cmake gives it to the programs
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
