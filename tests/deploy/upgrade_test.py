@@ -179,6 +179,20 @@ class UpgradeTest(unittest.TestCase):
         with applications.connect(self.fleet.addresses()) as client, self.assertRaisesRegex(Exception, "PERMISSION_DENIED"):
             client.producer("secrets").send("refused").result()
 
+    def assert_an_upgrade_without_a_majority_is_refused(self, machine, stopped, restarts):
+        def show():
+            return machine.run("systemctl", "show", "-P", "MainPID", "flotilla"), machine.run("flotilla", "--version")
+
+        process, version = show()
+        stopped.run("systemctl", "stop", "flotilla")
+        machines.wait_for("a node is dead", lambda: "NODE_DEAD" in self.cli("--timeout 5s cluster health", check=False))
+        with self.assertRaisesRegex(AssertionError, "(?s)nothing is installed.*NODE_DEAD"):
+            machine.run("dpkg", "-i", CURRENT)
+        self.assertEqual((show()[0] != process, show()[1]), (restarts, version))
+        stopped.run("systemctl", "start", "flotilla")
+        self.wait_until_healthy()
+        self.assertEqual(self.json(f"node describe {machine.number}")["node"]["mode"], "NODE_MODE_ACTIVE")
+
     def assert_the_earlier_version_refuses_the_data(self, machine):
         machine.run("systemctl", "stop", "flotilla-gateway", "flotilla")
         machine.run("apt-get", "install", "-y", "--allow-downgrades", EARLIER)
@@ -216,6 +230,7 @@ class UpgradeTest(unittest.TestCase):
         first, second, third = self.machines
         level = self.level()
         with self.journals_on_failure():
+            self.assert_an_upgrade_without_a_majority_is_refused(second, third, restarts=self.version_of(second) == "0.1.0")
             with Load(self.fleet, "events", producers=1) as self.load:
                 self.group = applications.GroupConsumer(self.fleet.addresses()).start()
                 self.applications.append(self.group)
@@ -235,6 +250,7 @@ class UpgradeTest(unittest.TestCase):
                 self.assert_the_earlier_version_refuses_the_data(third)
                 self.everything_goes_on()
             self.assert_nothing_is_lost_or_repeated()
+            self.assert_an_upgrade_without_a_majority_is_refused(second, third, restarts=False)
 
 
 def earlier_package(directory):
