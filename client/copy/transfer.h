@@ -32,7 +32,8 @@ struct ReadFrom {
   int64_t append_time_min_ms = 0;
   // For such a source: nor one that is further in the past, unless it is the source's own. 0: no limit.
   int64_t append_age_ms_max = 0;
-  // For a reader that reconnects without reporting an error: it repeats the check on each new connection.
+  // For a reader that reconnects without reporting an error: it repeats the check on each new connection. After a lost append, the
+  // last record may be at or after the offset of Open.
   std::optional<DivergenceCheck> check = {};
 };
 

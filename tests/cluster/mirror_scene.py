@@ -160,4 +160,9 @@ class MirrorScene(unittest.TestCase):
         return result.placements[0].base_offset
 
     def assert_equal_sites(self, topic=None):
-        self.assertEqual(contents(self.sink, topic or self.topic), contents(self.source, topic or self.topic))
+        topic = topic or self.topic
+        copied, original = contents(self.sink, topic), contents(self.source, topic)
+        self.assertEqual([end for end, _ in copied], [end for end, _ in original], f"the end offsets of {topic}")
+        for partition, ((_, copy), (_, source)) in enumerate(zip(copied, original)):
+            differing = sorted(offset for offset in copy.keys() | source.keys() if copy.get(offset) != source.get(offset))
+            self.assertFalse(differing, f"offsets of {topic}/{partition}; the copy lacks {len(source.keys() - copy.keys())} of them")

@@ -47,6 +47,19 @@ class StreamsTest(MirrorScene):
         self.wait_for_end(4, self.topic)
         self.assertEqual(self.sink.values(self.topic), [])
 
+    def test_batches_in_flight_to_a_node_that_dies_are_read_again(self):
+        self.source.create_topic(self.topic, 1, 1)
+        self.write(self.source, b"first")
+        self.start_mirror()
+        self.wait_for_end(1, self.topic)
+        self.west.nodes[0].pause()
+        for number in range(50):
+            self.write(self.source, b"%d" % number)
+        self.west.nodes[0].kill()
+        self.west.heal()
+        self.wait_for_end(51, self.topic)
+        self.assert_equal_sites()
+
     def test_topics_that_come_and_go_do_not_stop_the_others(self):
         self.start_mirror()
         names = [f"{self.topic}.{number}" for number in range(6)]  # more than the subscriptions to one node

@@ -83,7 +83,9 @@ class FlotillaReader final : public Reader {
   explicit FlotillaReader(client::Client& client) : client_(client), calls_(client) {}
 
   void Open(CursorId id, const ReadFrom& from, int64_t offset) override {
-    cursors_[id] = {.from = from, .offset = offset, .probe_at = client_.clock().Now() + kReaderProbeAfterIdle};
+    Cursor& cursor = cursors_[id] = {.from = from, .offset = offset, .probe_at = client_.clock().Now() + kReaderProbeAfterIdle};
+    // A subscription starts at the last record. If the sink has lost that record, those between would be taken for a gap.
+    if (const RecordMark* last = cursor.last_record(); last != nullptr && last->offset >= offset) cursor.from.check->last_record.reset();
     maintain_at_ = {};
   }
 
