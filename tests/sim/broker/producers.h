@@ -26,7 +26,13 @@ class Client {
   virtual std::string Waiting() const { return ""; }
 
  protected:
-  Machine& AnyMachine() { return *world_.machines()[random_.Below(world_.machines().size())]; }
+  // After the faults, none whose node was removed: its timeouts would use up the time that the cluster has for a backlog.
+  Machine& AnyMachine() {
+    for (;;) {
+      Machine& machine = *world_.machines()[random_.Below(world_.machines().size())];
+      if (!stopped_ || !machine.removed()) return machine;
+    }
+  }
   Time About(Time mean) { return 1 + static_cast<Time>(random_.Below(static_cast<uint64_t>(2 * mean))); }
 
   World& world_;

@@ -102,7 +102,7 @@ void TransactionAuditor::StillMissing(std::string what) {
   if (!facts_.finished) Soon([this] { AwaitRecords(); });
 }
 
-// A call fails whenever it goes to a node that was removed. If the checks started over then, they would rarely all pass in a row.
+// If the checks started over after each failed call, they would rarely all pass in a row.
 void TransactionAuditor::RepeatStep(std::string what, std::function<void()> step) {
   missing_ = std::move(what);
   if (!facts_.finished) Soon(std::move(step));
