@@ -57,7 +57,8 @@ def run_example_pod(namespace, account, audience="flotilla"):
     manual = (CHART.parent / "docs/kubernetes.md").read_text()
     pod = textwrap.dedent(re.search(r"    apiVersion: v1\n    kind: Pod\n(.+\n)+", manual)[0])
     for old, new in {"default": "east", "registry.example.org/": "", "orders": "logins", "namespace: shop": f"namespace: {namespace}",
-                     "audience: flotilla": f"audience: {audience}", "spec:": f"spec:\n  serviceAccountName: {account}"}.items():
+                     "audience: flotilla": f"audience: {audience}", "spec:": f"spec:\n  serviceAccountName: {account}",
+                     "VERSION": run(CHART.parent / "version.sh").strip()}.items():
         pod = pod.replace(old, new)
     kubectl("create", "-f", "-", stdin=pod)
     code = wait_until("the pod has ended", lambda: kubectl("-n", namespace, "get", "pod/checkout",
