@@ -32,7 +32,9 @@ client::Error NameEarlierVersions(Session& session) {
 
 int Upgrade(Session& session, const UpgradeOptions& options) {
   if (options.level == 0) {
-    if (const client::Error error = NameEarlierVersions(session); !error.ok()) return session.Fail(error);
+    // A user who may not list the nodes is no administrator, and the next call names that permission.
+    const client::Error error = NameEarlierVersions(session);
+    if (!error.ok() && error.code() != client::ErrorCode::kPermissionDenied) return session.Fail(error);
   }
   v1::RaiseFeatureLevelRequest request;
   request.set_feature_level(options.level);

@@ -169,6 +169,13 @@ TEST_F(NodesCliTest, AnUpgradeFailsIfItCannotListTheNodes) {
   EXPECT_THAT(err, HasSubstr("no list"));
 }
 
+TEST_F(NodesCliTest, AnUpgradeNamesThePermissionThatItNeeds) {
+  broker.Script("ListNodes", MakeError(v1::ERROR_REASON_PERMISSION_DENIED, 7, v1::RETRY_NEVER, "may not describe"));
+  broker.Script("RaiseFeatureLevel", MakeError(v1::ERROR_REASON_PERMISSION_DENIED, 7, v1::RETRY_NEVER, "may not administer"));
+  EXPECT_NE(Run({"cluster", "upgrade", "--dry-run"}), kExitOk);
+  EXPECT_THAT(err, HasSubstr("may not administer"));
+}
+
 TEST_F(NodesCliTest, ADeadNodeLeadsNothingWhateverItLastReported) {
   v1::Node node = NodeIn(v1::NODE_MODE_ACTIVE);
   node.set_leader_count(77);
