@@ -175,6 +175,7 @@ int MirrorUntilEnd(Session& session, const MirrorLine& line, copy::Mirror& runni
                                       "the source has no topic to copy that matches " + JoinText(line.topics) +
                                           "; check --topics, and that --from and --to are not swapped"));
   }
+  if (running.state().topics.empty()) session.Say("warning: the source has no topic to copy; check that --from and --to are not swapped");
   PrintCopies(session, running.state().topics);
   if (!incomplete) return kExitOk;
   session.Fail(error);
@@ -216,7 +217,14 @@ int ShowMirrorStatus(Session& session, const MirrorLine& line) {
                                           "; `flotilla mirror run` creates them"));
   }
   PrintCopies(session, *topics);
-  return std::any_of(topics->begin(), topics->end(), copy::NeedsAttention) ? kExitUnhealthy : kExitOk;
+  std::vector<std::string> names;
+  for (const auto& topic : *topics) names.push_back(topic.topic());
+  int exit_code = kExitOk;
+  if (const std::string pattern = copy::FirstPatternWithoutMatch(line.topics, names); !pattern.empty()) {
+    exit_code = session.Fail(client::Error(client::ErrorCode::kNotFound, client::reasons::kTopicNotFound, client::Retry::kNever,
+                                           "'" + pattern + "' matches no copy; check the pattern and this user's grants"));
+  }
+  return std::ranges::any_of(*topics, copy::NeedsAttention) ? kExitUnhealthy : exit_code;
 }
 
 int PromoteMirror(Session& session, const MirrorLine& line) {
@@ -259,7 +267,7 @@ int VerifyMirror(Session& session, const MirrorLine& line) {
     return session.Fail(
         client::Error(client::ErrorCode::kNotFound, client::reasons::kTopicNotFound, client::Retry::kNever,
                       (pattern.empty() ? "the destination has no copies of this source" : "no topic matches '" + pattern + "'") +
-                          "; check that --from and --to are not swapped"));
+                          (names.empty() ? "; check that --from and --to are not swapped" : "; check --topics")));
   }
   PrintComparisons(session, *result);
   return std::ranges::all_of(result->topics(), [](const auto& topic) { return topic.differences().empty(); }) ? kExitOk : kExitUnhealthy;

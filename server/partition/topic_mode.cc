@@ -53,7 +53,7 @@ Status CheckWritable(const PartitionConfig& config) {
   if (config.mode == TopicMode::kWritable) return {};
   if (config.mode == TopicMode::kCopy) {
     return Refuse(Refusal::kTopicIsCopy,
-                  "the topic is a copy of another topic and accepts no ordinary writes; write to its origin, or promote the copy");
+                  "the topic is a copy of another topic and accepts no ordinary writes; write to its source, or promote the copy");
   }
   return Refuse(Refusal::kTopicReadOnly, "the topic is read-only; if its copy in another cluster was promoted, write there");
 }

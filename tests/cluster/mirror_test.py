@@ -138,6 +138,10 @@ class FollowingTest(TwoSites):
         self.assertNotIn("warning", self.forward("run --until-end --groups matched").stderr)
         for promote in (self.forward, self.at_west_alone):
             self.assertIn("'typo' matches no copy", promote("promote --topics typo", status=2).stderr)
+        status = self.at_west_alone("status --topics typo", status=4)
+        self.assertIn("'typo' matches no copy", status.stderr)
+        self.assertIn(self.topic, status.stdout)
+        self.assertIn("'typo'; check --topics", self.forward("verify --topics typo", status=4).stderr)
 
     def test_wrong_command_lines(self):
         east, west = self.address(self.east), self.address(self.west)
@@ -157,6 +161,14 @@ class FollowingTest(TwoSites):
         ]:
             with self.subTest(arguments):
                 self.assertIn(message, self.run_flotilla("mirror", *arguments.split(), status=status).stderr)
+
+
+class SwappedSitesTest(TwoSites):
+    def test_a_mirror_with_nothing_to_copy_warns(self):
+        self.create(b"a")
+        self.forward("run --until-end")
+        swapped = self.run_flotilla("mirror", "run", "--until-end", "--from", self.address(self.west), "--to", self.address(self.east))
+        self.assertIn("--from and --to are not swapped", swapped.stderr)
 
 
 class HolesTest(TwoSites):
@@ -360,7 +372,7 @@ class FailoverTest(TwoSites):
 
         asked = self.at_west_alone("promote", status=2).stderr
         self.assertIn("offsets 1 to 2 were not copied", asked)
-        self.assertIn("transactions may be torn", asked)
+        self.assertIn("a transaction may be partly copied", asked)
         self.assertEqual(self.refusal(self.sink), "TOPIC_IS_COPY")
         self.at_west_alone("promote --yes")
         self.assertEqual(self.write(self.sink, b"west"), 1)

@@ -430,8 +430,8 @@ Result<std::vector<CopyStatus>> PromoteWithoutSource(Site& site, const PromoteOp
   for (const Promotion& promotion : promotions) AddGrantsToSetMode(promotion.topic.topic().name(), &grants);
   if (Error error = site.CheckGrants(grants); !error.ok()) return error.Prefixed("nothing was changed");
   if (!losses.empty()) {
-    Error refused = options.confirm("promotes the copies without the source, which is not stopped from accepting writes" + losses +
-                                    "\ntransactions may be torn: one partition may have a transaction's records while another lacks them");
+    Error refused = options.confirm("makes the copies writable without the source, which may still accept writes" + losses +
+                                    "\na transaction may be partly copied: one partition may have its records while another lacks them");
     if (!refused.ok()) return refused;
   }
   if (options.dry_run) return std::vector<CopyStatus>();
