@@ -4,6 +4,7 @@ import itertools
 import os
 import random
 import threading
+import time
 
 import grpc
 
@@ -138,6 +139,25 @@ class MirrorFaultsTest(MirrorScene):
 
     def consume(self, cluster, how_many):
         return self.at(cluster, f"consume {self.topic}.plain --group readers --from start {how_many}").stdout.encode().split()
+
+    def test_a_frozen_leader_at_either_site_is_left_before_the_keepalive_timeout(self):
+        self.link.round_trip_s = 0
+        self.source.create_topic(self.topic, 1)
+        self.write(self.source, b"first")
+        self.start_mirror()
+        wait_until("the copy has a record", lambda: described(self.sink, self.topic) and self.sink.place(self.topic) == 1)
+        for cluster in (self.west, self.east):
+            frozen = cluster.leader_of(self.topic)
+            east, west = (next(node for node in site.nodes if node is not frozen).client for site in (self.east, self.west))
+            frozen.pause()
+            self.addCleanup(cluster.heal)
+            frozen_at = time.monotonic()
+            wait_until("east has a leader that runs", lambda: self.east.leader_of(self.topic) is not frozen)
+            end = self.write(east, b"next") + 1
+            wait_until("the record is copied", lambda: west.place(self.topic) == end)
+            self.assertLess(time.monotonic() - frozen_at, PATIENCE_S / 3, "the keepalive takes 15 s, and a probe's timeout 10")
+            cluster.heal()
+        self.assert_equal_sites()
 
     def test_load(self):
         chance = random.Random(SEED)

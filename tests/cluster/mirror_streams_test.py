@@ -4,6 +4,7 @@ import os
 from calls import TIMEOUT_S
 from copy_calls import WIDEST_GAP, copy_item, create_copy, send
 from flotilla.v1 import admin_pb2
+from looks import unread_bytes
 from mirror_scene import MirrorScene, described
 from nodes import wait_until
 from open_transactions import TransactionalProducer
@@ -53,11 +54,13 @@ class StreamsTest(MirrorScene):
         self.start_mirror()
         self.wait_for_end(1, self.topic)
         self.west.nodes[0].pause()
-        for number in range(50):
-            self.write(self.source, b"%d" % number)
+        for _ in range(5):
+            before = unread_bytes(self.west.nodes[0])
+            self.write(self.source, os.urandom(4000))
+            wait_until("the mirror has sent the batch", lambda: unread_bytes(self.west.nodes[0]) >= before + 4000)
         self.west.nodes[0].kill()
         self.west.heal()
-        self.wait_for_end(51, self.topic)
+        self.wait_for_end(6, self.topic)
         self.assert_equal_sites()
 
     def test_topics_that_come_and_go_do_not_stop_the_others(self):

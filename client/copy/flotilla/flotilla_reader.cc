@@ -84,7 +84,8 @@ class FlotillaReader final : public Reader {
 
   void Open(CursorId id, const ReadFrom& from, int64_t offset) override {
     Cursor& cursor = cursors_[id] = {.from = from, .offset = offset, .probe_at = client_.clock().Now() + kReaderProbeAfterIdle};
-    // A subscription starts at the last record. If the sink has lost that record, those between would be taken for a gap.
+    // A subscription starts at the last record. If that was read but its append failed, the records from `offset` up to it would be
+    // skipped as a gap.
     if (const RecordMark* last = cursor.last_record(); last != nullptr && last->offset >= offset) cursor.from.check->last_record.reset();
     maintain_at_ = {};
   }

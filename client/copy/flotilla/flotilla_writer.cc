@@ -20,6 +20,7 @@ constexpr char kWriterStreamMethod[] = "/flotilla.v1.ProduceService/ProduceStrea
 constexpr Duration kWriterEndOffsetTimeout = std::chrono::seconds(10);
 // A broker responds to a request within 30 seconds.
 constexpr Duration kWriterResponseTimeout = std::chrono::seconds(40);
+constexpr Duration kWriterLeaderCheckInterval = std::chrono::milliseconds(100);
 
 // OUT_OF_ORDER: an earlier append of the cursor has failed.
 bool NeedsResync(const Error& error) {
@@ -57,6 +58,7 @@ class FlotillaWriter final : public Writer {
       if (lookups_.contains(arrival.call)) OnEndOffsets(arrival);
       else if (streams_.contains(arrival.call)) OnStreamArrival(arrival);
     }
+    LeaveFormerLeaders();
     FailStalledStreams();
     return std::exchange(events_, {});
   }
@@ -193,6 +195,29 @@ class FlotillaWriter final : public Writer {
 
   // --- Failures
 
+  // A slow node keeps its cursors as long as it is the leader: on a slow link, a resync would only send the same chunks again.
+  void LeaveFormerLeaders() {
+    const MonotonicTime now = client_.clock().Now();
+    if (now < check_leaders_at_) return;
+    check_leaders_at_ = now + kWriterLeaderCheckInterval;
+    for (const auto& [call, stream] : streams_) {
+      if (stream.in_flight.empty() || now - stream.waiting_since < kSlowResponse) continue;
+      calls_.OnSlowResponse(stream.address);
+      const Error moved(client::ErrorCode::kUnavailable, client::reasons::kTimedOut, client::Retry::kIfIdempotent,
+                        stream.address + ": no response to an append, and the node is no longer the leader");
+      for (const CursorId id : CursorsInFlight(stream)) {
+        const WriteTo& to = cursors_.at(id).to;
+        if (calls_.AddressFor(to.topic.name, to.partition) != stream.address) Fail(id, moved);
+      }
+    }
+  }
+
+  static std::set<CursorId> CursorsInFlight(const NodeStream& stream) {
+    std::set<CursorId> ids;
+    for (const auto& [correlation_id, request] : stream.in_flight) ids.insert(request.cursor);
+    return ids;
+  }
+
   void FailStalledStreams() {
     std::vector<CallId> stalled;
     for (const auto& [call, stream] : streams_) {
@@ -207,8 +232,7 @@ class FlotillaWriter final : public Writer {
   }
 
   void FailStream(CallId call, const Error& error) {
-    std::set<CursorId> affected;
-    for (const auto& [correlation_id, request] : streams_.at(call).in_flight) affected.insert(request.cursor);
+    const std::set<CursorId> affected = CursorsInFlight(streams_.at(call));
     streams_.erase(call);
     calls_.Cancel(call);
     for (const CursorId id : affected) Fail(id, error);
@@ -227,6 +251,7 @@ class FlotillaWriter final : public Writer {
   std::vector<CursorId> to_locate_;
   std::map<CallId, std::vector<CursorId>> lookups_;
   int64_t next_correlation_id_ = 1;
+  MonotonicTime check_leaders_at_ = {};
   std::vector<WriteEvent> events_;
 };
 

@@ -1,5 +1,6 @@
 #include "client/copy/flotilla/node_calls.h"
 
+#include <algorithm>
 #include <deque>
 #include <utility>
 
@@ -20,12 +21,12 @@ constexpr Duration kLeaderRefreshIntervalMax = std::chrono::seconds(60);
 size_t InboxBytesOf(const Arrival& arrival) { return kInboxArrivalBytes + (arrival.message ? arrival.message->size() : 0); }
 
 // A failure costs only a hop: every node forwards.
-void LearnAllLeaders(client::Client& client) {
-  if (!client.discovery().Fetch(std::nullopt, kLeaderRefreshTimeout).ok()) return;
+void LearnAllLeaders(client::Client& client, const std::string& address) {
+  if (address.empty() && !client.discovery().Fetch(std::nullopt, kLeaderRefreshTimeout).ok()) return;
   v1::GetMetadataRequest request;
   do {
     v1::GetMetadataResponse response;
-    if (!client.Call(request, &response, {.timeout = kLeaderRefreshTimeout}).ok()) return;
+    if (!client.Call(request, &response, {.timeout = kLeaderRefreshTimeout, .address = address}).ok()) return;
     client.view().Learn(response);
     request.set_page_token(response.next_page_token());
   } while (!request.page_token().empty());
@@ -117,12 +118,27 @@ std::string NodeCalls::AddressFor(const std::string& topic, int32_t partition) {
   return client_.view().AddressFor(topic, partition);
 }
 
-void NodeCalls::RefreshLeaders(Duration if_older_than) {
+void NodeCalls::OnSlowResponse(const std::string& address) {
+  std::vector<std::string> others = client_.view().Addresses();
+  std::erase(others, address);
+  // Round robin, because another node may be down too.
+  if (!others.empty()) RefreshLeaders(kLeaderRefreshIntervalMin, others[refresh_count_ % others.size()]);
+}
+
+void NodeCalls::CheckForSlowCalls() {
+  const MonotonicTime slow_if_before = client_.clock().Now() - kSlowResponse;
+  const auto slow =
+      std::ranges::find_if(calls_, [&](const auto& call) { return call.second.unary && call.second.started_at < slow_if_before; });
+  if (slow != calls_.end()) OnSlowResponse(slow->second.address);
+}
+
+void NodeCalls::RefreshLeaders(Duration if_older_than, const std::string& address) {
   const MonotonicTime now = client_.clock().Now();
   if ((refreshed_at_ && now - *refreshed_at_ < if_older_than) || refreshing_->exchange(true)) return;
   refreshed_at_ = now;
-  client_.Post([&cluster = client_, refreshing = refreshing_] {
-    LearnAllLeaders(cluster);
+  ++refresh_count_;
+  client_.Post([&cluster = client_, address, refreshing = refreshing_] {
+    LearnAllLeaders(cluster, address);
     *refreshing = false;
   });
 }
@@ -139,7 +155,9 @@ CallId NodeCalls::Call(const std::string& address, const std::string& method, st
     if (response.ok()) inbox->Push({.call = id, .message = *std::move(response)});
     else inbox->Push({.call = id, .error = response.error()});
   };
-  calls_[id] = {.address = address, .unary = ConnectionTo(address).StartCall(method, {Bytes(std::move(request))}, timeout, {}, done)};
+  calls_[id] = {.address = address,
+                .started_at = client_.clock().Now(),
+                .unary = ConnectionTo(address).StartCall(method, {Bytes(std::move(request))}, timeout, {}, done)};
   return id;
 }
 
@@ -169,6 +187,7 @@ void NodeCalls::Cancel(CallId call) {
 
 std::vector<Arrival> NodeCalls::Poll(size_t bytes_max, Duration timeout) {
   std::vector<Arrival> arrivals = inbox_->Take(bytes_max, timeout);
+  if (arrivals.empty()) CheckForSlowCalls();  // else the response may be queued
   for (const Arrival& arrival : arrivals) {
     const auto call = calls_.find(arrival.call);
     if (call == calls_.end()) continue;

@@ -18,6 +18,9 @@ namespace flotilla::copy {
 
 using CallId = uint64_t;
 
+// A node that has not responded for this long may be frozen or unreachable. Its connection fails only at the keepalive timeout.
+inline constexpr Duration kSlowResponse = std::chrono::seconds(1);
+
 struct Arrival {
   CallId call = 0;
   // Absent: the stream has ended, or the unary call has failed.
@@ -35,6 +38,8 @@ class NodeCalls {
 
   // The partition's leader, or else any node, which forwards. Unknown leaders are looked up in the background.
   std::string AddressFor(const std::string& topic, int32_t partition);
+  // Asks another node for the leaders, in the background. Poll does so for a unary call that is slow.
+  void OnSlowResponse(const std::string& address);
 
   // A unary call, which has one arrival.
   CallId Call(const std::string& address, const std::string& method, std::string request, Duration timeout);
@@ -55,12 +60,15 @@ class NodeCalls {
   class StreamArrivals;
   struct OpenCall {
     std::string address;
+    MonotonicTime started_at = {};  // of a unary call
     std::shared_ptr<client::PendingCall> unary = {};
     std::shared_ptr<client::Stream> stream = {};
   };
 
   client::Connection& ConnectionTo(const std::string& address);
-  void RefreshLeaders(Duration if_older_than);
+  // Empty `address`: from any node.
+  void RefreshLeaders(Duration if_older_than, const std::string& address = {});
+  void CheckForSlowCalls();
 
   client::Client& client_;
   const std::shared_ptr<Inbox> inbox_;
@@ -68,6 +76,7 @@ class NodeCalls {
   std::map<CallId, OpenCall> calls_;
   CallId last_call_ = 0;
   std::optional<MonotonicTime> refreshed_at_;
+  size_t refresh_count_ = 0;
   const std::shared_ptr<std::atomic<bool>> refreshing_;
 };
 
