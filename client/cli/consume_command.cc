@@ -107,7 +107,7 @@ int ConsumeAlone(Session& session, const ConsumeOptions& options, const Starts& 
   auto last_news = std::chrono::steady_clock::now();
   const auto end = [&](int code) {
     session.out().flush();
-    if (!session.output_lost()) session.Say("consumed " + std::to_string(records) + " records");
+    if (!session.output_lost()) session.Say("consumed " + CountText(static_cast<int64_t>(records), "record"));
     return code;
   };
   while (!session.ShouldEnd()) {

@@ -72,7 +72,7 @@ std::string CopyProgressText(const CopyProgress& progress) {
   const double seconds = std::chrono::duration<double>(progress.elapsed).count();
   const auto rate = static_cast<int64_t>(seconds > 0 ? static_cast<double>(progress.bytes) / seconds : 0);
   return "[" + std::string(filled, '#') + std::string(static_cast<size_t>(kCopyBarWidth) - filled, '.') + "] " + std::to_string(percent) +
-         "% " + ByteText(static_cast<int64_t>(progress.bytes)) + " " + ByteText(rate) + "/s";
+         "%" + (progress.bytes == 0 ? "" : " " + ByteText(static_cast<int64_t>(progress.bytes)) + " " + ByteText(rate) + "/s");
 }
 
 copy::BackupObserver CopyDisplay::observer() {

@@ -6,6 +6,7 @@
 #include "client/cli/exit_codes.h"
 #include "client/cli/health_hints.h"
 #include "client/cpp/group_consumer.h"
+#include "client/text/text.h"
 #include "flotilla/v1/group.pb.h"
 
 namespace flotilla::cli {
@@ -218,7 +219,7 @@ int ConsumeInGroup(Session& session, const GroupConsumeOptions& options) {
   output.Flush();  // the reader must not get half a record
   const uint64_t unread = output.UnreadRecords();
   if (error.ok() || output.records_read() + unread > 0) {
-    session.Say("consumed " + std::to_string(output.records_read()) + " records as a member of " + options.group +
+    session.Say("consumed " + CountText(static_cast<int64_t>(output.records_read()), "record") + " as a member of " + options.group +
                 (unread > 0 ? "; " + std::to_string(unread) + " more were not read from the pipe, and are not committed" : ""));
   }
   if (error.ok()) return session.interrupted() ? kExitInterrupted : kExitOk;

@@ -76,7 +76,7 @@ std::string TotalLagText(const v1::GetGroupResponse& group, bool topics_may_be_h
     unknown += partition.has_lag_records() ? 0 : 1;
   }
   const bool all_unknown = unknown == group.partitions_size() && (unknown != 0 || topics_may_be_hidden);
-  std::string text = all_unknown ? "total lag: unknown" : "total lag: " + std::to_string(records) + " records";
+  std::string text = all_unknown ? "total lag: unknown" : "total lag: " + CountText(records, "record");
   if (records != 0) text += ", the oldest is " + SpanText(oldest_ms) + " old";
   if (unknown != 0) text += "\npartitions that are not counted, because their lag is unknown: " + std::to_string(unknown);
   if (topics_may_be_hidden) text += "\ntopics that you may not describe are not counted; their lag is unknown";

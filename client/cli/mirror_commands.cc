@@ -62,6 +62,18 @@ client::Error MirrorUsage(const std::string& message) {
   return client::Error(client::ErrorCode::kInvalidArgument, "USAGE", client::Retry::kNever, message);
 }
 
+client::Error MirrorTopicNotFound(const std::string& message) {
+  return client::Error(client::ErrorCode::kNotFound, client::reasons::kTopicNotFound, client::Retry::kNever, message);
+}
+
+// The first pattern that matches none of the topics in a result. Empty: all match.
+template <typename Topics>
+std::string MirrorPatternWithoutMatch(const MirrorLine& line, const Topics& topics) {
+  std::vector<std::string> names;
+  for (const auto& topic : topics) names.push_back(topic.topic());
+  return copy::FirstPatternWithoutMatch(line.topics, names);
+}
+
 // The clusters that a command line names.
 class MirrorClusters {
  public:
@@ -171,9 +183,8 @@ int MirrorUntilEnd(Session& session, const MirrorLine& line, copy::Mirror& runni
                           error.reason() == "QUEUE_ACTIVE" || error.reason() == "TOPIC_DIVERGED";
   if (!error.ok() && !incomplete) return FailMirror(session, error);
   if (running.state().topics.empty() && !line.topics.empty()) {
-    return session.Fail(client::Error(client::ErrorCode::kNotFound, client::reasons::kTopicNotFound, client::Retry::kNever,
-                                      "the source has no topic to copy that matches " + JoinText(line.topics) +
-                                          "; check --topics, and that --from and --to are not swapped"));
+    return session.Fail(MirrorTopicNotFound("the source has no topic to copy that matches " + JoinText(line.topics) +
+                                            "; check --topics, and that --from and --to are not swapped"));
   }
   if (running.state().topics.empty()) session.Say("warning: the source has no topic to copy; check that --from and --to are not swapped");
   PrintCopies(session, running.state().topics);
@@ -212,17 +223,13 @@ int ShowMirrorStatus(Session& session, const MirrorLine& line) {
                                         : copy::ReadStatus(clusters.link(), line.topics);
   if (!topics.ok()) return session.Fail(topics.error());
   if (topics->empty()) {
-    return session.Fail(client::Error(client::ErrorCode::kNotFound, client::reasons::kTopicNotFound, client::Retry::kNever,
-                                      std::string("the destination has no copies") + (line.topics.empty() ? "" : " that match --topics") +
-                                          "; `flotilla mirror run` creates them"));
+    return session.Fail(MirrorTopicNotFound(std::string("the destination has no copies") +
+                                            (line.topics.empty() ? "" : " that match --topics") + "; `flotilla mirror run` creates them"));
   }
   PrintCopies(session, *topics);
-  std::vector<std::string> names;
-  for (const auto& topic : *topics) names.push_back(topic.topic());
   int exit_code = kExitOk;
-  if (const std::string pattern = copy::FirstPatternWithoutMatch(line.topics, names); !pattern.empty()) {
-    exit_code = session.Fail(client::Error(client::ErrorCode::kNotFound, client::reasons::kTopicNotFound, client::Retry::kNever,
-                                           "'" + pattern + "' matches no copy; check the pattern and this user's grants"));
+  if (const std::string pattern = MirrorPatternWithoutMatch(line, *topics); !pattern.empty()) {
+    exit_code = session.Fail(MirrorTopicNotFound("'" + pattern + "' matches no copy; check the pattern and this user's grants"));
   }
   return std::ranges::any_of(*topics, copy::NeedsAttention) ? kExitUnhealthy : exit_code;
 }
@@ -261,13 +268,11 @@ int VerifyMirror(Session& session, const MirrorLine& line) {
                                          {.topics = line.topics, .groups = line.groups, .timeout = session.timeout(), .on_progress = show});
   if (!result.ok()) return FailMirror(session, result.error());
   session.EndProgress();
-  std::vector<std::string> names;
-  for (const mirror::v1::TopicComparison& topic : result->topics()) names.push_back(topic.topic());
-  if (const std::string pattern = copy::FirstPatternWithoutMatch(line.topics, names); !pattern.empty() || names.empty()) {
+  const bool none = result->topics().empty();
+  if (const std::string pattern = MirrorPatternWithoutMatch(line, result->topics()); !pattern.empty() || none) {
     return session.Fail(
-        client::Error(client::ErrorCode::kNotFound, client::reasons::kTopicNotFound, client::Retry::kNever,
-                      (pattern.empty() ? "the destination has no copies of this source" : "no topic matches '" + pattern + "'") +
-                          (names.empty() ? "; check that --from and --to are not swapped" : "; check --topics")));
+        MirrorTopicNotFound((pattern.empty() ? "the destination has no copies of this source" : "no topic matches '" + pattern + "'") +
+                            (none ? "; check that --from and --to are not swapped" : "; check --topics")));
   }
   PrintComparisons(session, *result);
   return std::ranges::all_of(result->topics(), [](const auto& topic) { return topic.differences().empty(); }) ? kExitOk : kExitUnhealthy;
@@ -325,7 +330,7 @@ void AddMirrorKafkaConfig(Command command, MirrorLine& line) {
 }
 
 void AddMirrorTransactionOptions(Command command, MirrorLine& line) {
-  command.AddOption("--wait", line.wait, "How long open transactions at the old site get to end")
+  command.AddOption("--wait", line.wait, "How long to wait for open transactions at the former primary")
       .ValueName("TIME")
       .Check([](const std::string& text) {
         return ParseDuration(text) ? std::string() : "'" + text + "' is not a duration; use 0s, 30s or 5m";
@@ -414,7 +419,7 @@ void AddMirrorCommands(Command app, Session& session) {
     const Command decision = command.AddExclusiveOptions("Decision");
     decision.AddFlag("--accept", line.accept, "Accept the holes, and continue with the copy");
     decision.AddFlag("--recopy", line.recopy, "Delete the copy, so that the mirror copies the topic again");
-    decision.AddFlag("--failback", line.failback, "Turn the old site's topics, at --to, into copies of the promoted ones, at --from");
+    decision.AddFlag("--failback", line.failback, "Turn the former primary's topics, at --to, into copies of the promoted ones, at --from");
     command.AddOption("--from", line.from, "With --failback: the cluster with the promoted topics; default: none").ValueName("CLUSTER");
     command
         .AddOption("--save", line.save,

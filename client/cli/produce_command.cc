@@ -22,8 +22,8 @@
 #include "client/text/encoding.h"
 #include "client/text/record_text.h"
 #include "client/text/text.h"
-#include "flotilla/v1/admin.pb.h"
 #include "client/text/text_input.h"
+#include "flotilla/v1/admin.pb.h"
 
 namespace flotilla::cli {
 namespace {
@@ -265,13 +265,14 @@ int Produce(Session& session, const ProduceOptions& options) {
   if (!producer.ok()) return session.Fail(producer.error());
 
   LineSender sender(session, **producer, outcome, *form, options.partition, headers);
-  const client::Error input_error = SendInputs(session, inputs, {.raw = options.raw, .json = options.jsonl || encoder->parts().value}, sender, outcome);
+  const client::Error input_error =
+      SendInputs(session, inputs, {.raw = options.raw, .json = options.jsonl || encoder->parts().value}, sender, outcome);
   if (session.interrupted() && !(*producer)->Flush(kQuietWait).ok()) {
     session.Say("waiting for records that are not acknowledged; interrupt again to exit without knowing their outcome");
   }
   const client::Error close_error = (*producer)->Close(session.timeout() + std::chrono::seconds(1));
   const uint64_t written = outcome.written();
-  session.Say("produced " + std::to_string(written) + " records" +
+  session.Say("produced " + CountText(static_cast<int64_t>(written), "record") +
               (outcome.failed() > 0 ? ", " + std::to_string(outcome.failed()) + " failed" : ""));
   const client::Error record_error = outcome.error();
   const client::Error& error = !record_error.ok() ? record_error : !input_error.ok() ? input_error : close_error;

@@ -72,7 +72,8 @@ std::string HintFor(const client::Error& error) {
   const bool names_command = error.message().find("`flotilla ") != std::string_view::npos;
   if (reason == client::reasons::kTopicNotFound && !names_command) return "flotilla topic list";
   if (reason == "TOPIC_EXISTS" && !names_command) return "flotilla topic create --if-not-exists succeeds if the topic exists";
-  if (reason == client::reasons::kDeadlineExceeded && !names_command) return "increase --timeout";
+  if (reason == client::reasons::kDeadlineExceeded && !names_command)
+    return "flotilla cluster health; if it is healthy, increase --timeout";
   if (reason == client::reasons::kNoLeader) return "flotilla partition list --leaderless; flotilla cluster health";
   if (reason == "UNAUTHENTICATED" && error.message().starts_with("login: ")) return "flotilla auth explain-token; flotilla login";
   if (reason == "TOPIC_IS_COPY")
@@ -183,7 +184,7 @@ bool Session::Confirm(const std::string& consequence, const std::string& word) {
   if (!around_.in_is_terminal) {
     // The last of several lines may be a command to copy.
     const bool one_line = consequence.find('\n') == std::string::npos;
-    FailUsage(consequence + (one_line ? "; " : "\n") + "add --yes to do it without being asked");
+    FailUsage("not confirmed: " + consequence + (one_line ? "; " : "\n") + "add --yes to do it without being asked");
     return false;
   }
   around_.err << consequence << "\ntype '" << word << "' to go on: " << std::flush;

@@ -85,6 +85,7 @@ std::vector<Choice> CodecChoices() {
 }
 
 std::string ExplainUsageError(const CLI::App& app, const std::vector<std::string>& arguments, const CLI::ParseError& error) {
+  if (!arguments.empty() && arguments.front() == "help") return "'help' is not a command; use 'flotilla COMMAND --help'";
   const CLI::App* command = &app;
   std::string whole_name = app.get_name();
   while (!command->get_subcommands().empty()) {

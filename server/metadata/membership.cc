@@ -190,7 +190,7 @@ Result<Decision> DecideFeatureLevel(const RaiseFeatureLevel& request, const Imag
     if (node->description.features.max < level) too_old += (too_old.empty() ? "" : ", ") + Describe(*node);
   });
   if (!too_old.empty()) {
-    return Refuse(Refusal::kProtocolMismatch, "feature level " + std::to_string(level) + " is not known to " + too_old +
+    return Refuse(Refusal::kProtocolMismatch, "feature level " + std::to_string(level) + " is not supported by " + too_old +
                                                   "; upgrade them first, or remove them if they are gone");
   }
   if (request.validate_only) return decision;

@@ -102,6 +102,8 @@ class FollowingTest(TwoSites):
         self.assertRegex(self.forward("verify").stdout, rf"\n{self.topic} +equal +4 +0\n")
         commit(self.sink, self.topic, self.topic, 1, partition=1)
         self.assertIn("is ahead of the source in partition 1", self.forward("verify", status=9).stdout)
+        commit(self.sink, self.topic, self.topic, 2)
+        self.assertIn("is ahead of the source in partition 0 and 1 more", self.forward("verify", status=9).stdout)
         commit(self.sink, "local", self.topic, 2)
         west = Worker(self.sink, self.topic)
 

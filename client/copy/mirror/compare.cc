@@ -130,9 +130,15 @@ class SiteComparer {
       std::map<std::string, std::string> differences;
       for (const auto& [topic, partitions] : by_topic) differences[topic] = "has no committed offset in the copy";
       for (const CommittedOffset& offset : (*held)[group]) differences.erase(offset.topic);
+      std::map<std::string, std::vector<int32_t>> ahead;
       for (const CommittedOffset& offset : (*held)[group]) {
         if (!by_topic.contains(offset.topic) || offset.offset <= by_topic[offset.topic][offset.partition]) continue;
-        differences[offset.topic] = "is ahead of the source in partition " + std::to_string(offset.partition) + ", and would skip records";
+        ahead[offset.topic].push_back(offset.partition);
+      }
+      for (const auto& [topic, partitions] : ahead) {
+        const std::string more = partitions.size() > 1 ? " and " + std::to_string(partitions.size() - 1) + " more" : "";
+        differences[topic] =
+            "is ahead of the source in partition " + std::to_string(partitions.front()) + more + ", and would skip records";
       }
       for (const auto& [topic, text] : differences)
         topics_[topic].add_differences(std::string("group ").append(group).append(" ").append(text));

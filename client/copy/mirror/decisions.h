@@ -86,11 +86,11 @@ std::vector<v1::CopyHole> HolesBetween(v1::CopyHoleKind kind, const ByPartition&
 
 // Times only grow along a topic's promotions and failbacks, whatever the clocks say. DecideTopic finds the latest promotion by them.
 void MarkPromoted(const ByPartition& ends, bool complete, int64_t now_ms, v1::CopyInfo* info);
-// The CopyInfo with which the old site's topic continues as a copy of the promoted one.
+// The CopyInfo with which the former primary's topic continues as a copy of the promoted one.
 v1::CopyInfo FailbackInfo(const TopicPair& pair, int64_t now_ms);
-// Whether the old site's topic, with the final end offsets `ends`, is a prefix of the promoted topic.
+// Whether the former primary's topic, with the final end offsets `ends`, is a prefix of the promoted topic.
 bool CanFailBackInPlace(const v1::CopyInfo& promoted, const ByPartition& ends);
-// For people: the ranges of the old site's topic that the promoted topic lacks.
+// For people: the ranges of the former primary's topic that the promoted topic lacks.
 std::vector<std::string> RangesOnlyAtOldSite(const v1::CopyInfo& promoted, const std::vector<PartitionOffsets>& promoted_offsets,
                                              const std::vector<PartitionOffsets>& old_offsets);
 

@@ -345,7 +345,7 @@ Result<std::vector<ByPartition>> FreezeTopics(Site& site, std::vector<v1::Topic>
   for (v1::Topic& topic : topics) {
     FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto frozen, site.SetMode(topic, v1::TOPIC_MODE_READ_ONLY));
     topic = frozen;
-    host.log("topic " + topic.topic().name() + " is read-only at the old site; to undo that, run `flotilla topic set-mode " +
+    host.log("topic " + topic.topic().name() + " is read-only at the source; to undo that, run `flotilla topic set-mode " +
              topic.topic().name() + " writable` there");
   }
   std::vector<ByPartition> ends;

@@ -50,7 +50,7 @@ Error LogRangesOnlyAtOldSite(const Link& link, const TopicPair& pair) {
   const auto old = link.sink_site.sink().ListOffsets(*pair.sink);
   if (!old.ok()) return old.error().Prefixed("destination");
   for (const std::string& range : RangesOnlyAtOldSite(pair.source_details->copy(), *promoted, *old)) {
-    link.host.log("only at the old site: topic " + pair.source.key.name + ", " + range);
+    link.host.log("only at the former primary: topic " + pair.source.key.name + ", " + range);
   }
   return {};
 }

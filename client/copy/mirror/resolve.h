@@ -23,7 +23,7 @@ struct FailbackOptions {
   std::function<Error(const std::vector<std::string>& topics)> save;
 };
 
-// Turns the old site's topics, at the sink, into copies of the promoted ones, at the source.
+// Turns the former primary's topics, at the sink, into copies of the promoted ones, at the source.
 Result<std::vector<std::string>> ResolveByFailback(const Link& link, const FailbackOptions& options);
 
 }  // namespace flotilla::copy

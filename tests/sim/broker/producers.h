@@ -26,7 +26,8 @@ class Client {
   virtual std::string Waiting() const { return ""; }
 
  protected:
-  // After the faults, none whose node was removed: its timeouts would use up the time that the cluster has for a backlog.
+  // A random machine. After Stop it is never one whose node was removed: requests to it only time out, and the client would miss the
+  // deadline for its last records.
   Machine& AnyMachine() {
     for (;;) {
       Machine& machine = *world_.machines()[random_.Below(world_.machines().size())];

@@ -36,6 +36,8 @@ TEST_F(UsageErrorsTest, TheClosestMatchIsSuggested) {
 TEST_F(UsageErrorsTest, AlternativesAreListedWithoutACloseMatch) {
   EXPECT_THAT(UsageError({"topic"}), HasSubstr("'flotilla topic' alone does nothing; add create, list, describe,"));
   EXPECT_THAT(UsageError({"topic", "frobnicate"}), HasSubstr("'frobnicate' is not a command of 'flotilla topic'; there are create,"));
+  EXPECT_THAT(UsageError({"help"}), HasSubstr("use 'flotilla COMMAND --help'"));
+  EXPECT_THAT(UsageError({"help", "topic"}), HasSubstr("use 'flotilla COMMAND --help'"));
   EXPECT_THAT(UsageError({"topic", "list", "logs"}), HasSubstr("'logs' is one argument too many"));
 }
 
