@@ -70,6 +70,7 @@ client::Error MirrorTopicNotFound(const std::string& message) {
 template <typename Topics>
 std::string MirrorPatternWithoutMatch(const MirrorLine& line, const Topics& topics) {
   std::vector<std::string> names;
+  names.reserve(static_cast<size_t>(topics.size()));
   for (const auto& topic : topics) names.push_back(topic.topic());
   return copy::FirstPatternWithoutMatch(line.topics, names);
 }
