@@ -22,8 +22,8 @@
 #include "client/text/encoding.h"
 #include "client/text/record_text.h"
 #include "client/text/text.h"
-#include "client/text/text_input.h"
 #include "flotilla/v1/admin.pb.h"
+#include "client/text/text_input.h"
 
 namespace flotilla::cli {
 namespace {
@@ -265,8 +265,7 @@ int Produce(Session& session, const ProduceOptions& options) {
   if (!producer.ok()) return session.Fail(producer.error());
 
   LineSender sender(session, **producer, outcome, *form, options.partition, headers);
-  const client::Error input_error =
-      SendInputs(session, inputs, {.raw = options.raw, .json = options.jsonl || encoder->parts().value}, sender, outcome);
+  const client::Error input_error = SendInputs(session, inputs, {.raw = options.raw, .json = options.jsonl || encoder->parts().value}, sender, outcome);
   if (session.interrupted() && !(*producer)->Flush(kQuietWait).ok()) {
     session.Say("waiting for records that are not acknowledged; interrupt again to exit without knowing their outcome");
   }
