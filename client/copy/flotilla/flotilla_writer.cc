@@ -204,7 +204,7 @@ class FlotillaWriter final : public Writer {
       if (stream.in_flight.empty() || now - stream.waiting_since < kSlowResponse) continue;
       calls_.OnSlowResponse(stream.address);
       const Error moved(client::ErrorCode::kUnavailable, client::reasons::kTimedOut, client::Retry::kIfIdempotent,
-                        stream.address + ": no response to an append, and the node is no longer the leader");
+                        stream.address + ": no response to an append; retrying at another node");
       for (const CursorId id : CursorsInFlight(stream)) {
         const WriteTo& to = cursors_.at(id).to;
         if (calls_.AddressFor(to.topic.name, to.partition) != stream.address) Fail(id, moved);
