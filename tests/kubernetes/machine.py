@@ -15,7 +15,7 @@ import urllib.request
 from hashlib import sha256
 
 TOOLS = ("helm", "kubectl", "kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubelet", "etcd", "containerd", "ctr", "runc",
-         "dnsmasq", "busybox", "ip", "openssl")
+         "dnsmasq", "busybox", "ip", "openssl", "docker-compose")
 ADDRESS = "10.96.0.1"  # of the machine, its DNS server, and the service "kubernetes"
 ZONE = "zone-a"
 # The kubelet would write these for the whole host.

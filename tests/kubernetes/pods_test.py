@@ -5,7 +5,6 @@ import json
 import os
 import pathlib
 import re
-import shutil
 import signal
 import ssl
 import sys
@@ -347,7 +346,6 @@ class ChartTest(unittest.TestCase):
             self.assertEqual({broker.host for broker in brokers.values()}, expected)
 
 
-@unittest.skipUnless(shutil.which("docker-compose"), "docker-compose is not installed")
 class ComposeTest(unittest.TestCase):
     """Compose reads its file, and each service runs as a pod. That leaves out only what a container engine does."""
 
