@@ -49,8 +49,9 @@ Result<std::string> ChooseBackup(ObjectStore& store, const RestoreOptions& optio
   // It may be the newest one. Falling back to an older backup is the operator's decision.
   if (!catalog.damaged.empty()) return catalog.damaged.front().error.Prefixed("choose a backup with --backup");
   if (catalog.backups.empty()) return BackupNotFound("this location has no backup");
-  if (candidates.empty())
-    return BackupNotFound("no backup has a topic for each pattern of --topics; `flotilla backup list -o wide` shows the topics");
+  if (candidates.empty()) {
+    return BackupNotFound("no backup has all the topics that --topics names; `flotilla backup list -o wide` shows their topics");
+  }
   const auto is_selected = [&options](const UnavailablePartition& one) {
     return one.topic == kCoordinatorsTopic || MatchesAny(options.topics, one.topic);
   };
