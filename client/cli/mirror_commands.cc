@@ -198,7 +198,7 @@ int RunMirror(Session& session, const MirrorLine& line) {
   if (line.access && line.from_kafka()) return session.FailUsage("--access needs a Flotilla source; Kafka does not export its users");
   MirrorClusters clusters(session, /*timestamps=*/true);
   if (const client::Error error = clusters.Open(line); !error.ok()) return session.Fail(error);
-  MirrorMetrics metrics(SystemClock().WallMillis());
+  MirrorMetrics metrics(clusters.host().clock);
   const auto server = ServeMirrorMetrics(line, metrics, clusters.host());
   if (!server.ok()) return session.Fail(server.error());
   copy::Mirror running(clusters.link(), {.topics = line.topics,

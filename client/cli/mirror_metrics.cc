@@ -4,6 +4,8 @@
 #include <array>
 #include <utility>
 
+#include "client/copy/mirror/status.h"
+
 namespace flotilla::cli {
 namespace {
 
@@ -33,7 +35,7 @@ void CollectMirrorHoles(const copy::CopyStatus& topic, http::MetricWriter& write
   }
 }
 
-void CollectMirrorTopic(const copy::CopyStatus& topic, http::MetricWriter& writer) {
+void CollectMirrorTopic(const copy::CopyStatus& topic, int64_t extra_lag_ms, http::MetricWriter& writer) {
   const http::Labels labels = {{"topic", topic.topic()}};
   writer.Gauge("flotilla_mirror_stopped", "1 if the topic is not copied until an operator decides.", labels,
                topic.state() == mirror::v1::COPY_STATE_STOPPED ? 1 : 0);
@@ -45,7 +47,7 @@ void CollectMirrorTopic(const copy::CopyStatus& topic, http::MetricWriter& write
   }
   if (topic.has_lag_ms()) {
     writer.Gauge("flotilla_mirror_lag_seconds", "An upper bound on the age of the oldest record that is not copied.", labels,
-                 MirrorSeconds(topic.lag_ms()));
+                 MirrorSeconds(topic.lag_ms() + extra_lag_ms));
   }
 }
 
@@ -54,6 +56,7 @@ void CollectMirrorTopic(const copy::CopyStatus& topic, http::MetricWriter& write
 void MirrorMetrics::Publish(const copy::MirrorState& state) {
   const std::lock_guard lock(mutex_);
   state_ = state;
+  publish_time_ms_ = clock_.WallMillis();
 }
 
 void MirrorMetrics::Collect(http::MetricWriter& writer) {
@@ -70,8 +73,9 @@ void MirrorMetrics::Collect(http::MetricWriter& writer) {
                static_cast<double>(state_.active_groups.size()));
   writer.Gauge("flotilla_mirror_skipped_queues", "Queues whose state is not copied, because they have workers at the destination.", {},
                static_cast<double>(state_.active_queues.size()));
+  const int64_t age_ms = clock_.WallMillis() - publish_time_ms_;  // a round may be waiting for a timeout
   for (const copy::CopyStatus& topic : state_.topics) {
-    if (topic.has_report()) CollectMirrorTopic(topic, writer);
+    if (topic.has_report()) CollectMirrorTopic(topic, age_ms > copy::kLagOutdatedAfterMs ? age_ms : 0, writer);
   }
 }
 

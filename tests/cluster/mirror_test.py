@@ -72,6 +72,19 @@ class FollowingTest(TwoSites):
         self.assertEqual(self.sink.values(self.topic), [b"a", b"b"])
         self.assertEqual(mirror.stop(), 0)
 
+    def test_the_lag_time_grows_while_a_round_waits_for_a_frozen_source(self):
+        self.create(b"a")
+        mirror, lag = self.start_mirror(), f'flotilla_mirror_lag_seconds{{topic="{self.topic}"}}'
+        self.wait_for_values(self.sink, [b"a"])
+        wait_until("there is no lag", lambda: mirror.metrics().get(lag) == 0 and self.status()[self.topic].get("lag_ms") == "0")
+        self.east.nodes[0].pause()
+        self.addCleanup(self.east.heal)
+        metrics = wait_until("the metric grows", lambda: (now := mirror.metrics())[lag] > 5 and now)
+        self.assertEqual(metrics["flotilla_mirror_failing"], 0, "the round has not timed out yet")
+        mirror.kill()
+        status = wait_until("the status shows it", lambda: int((now := self.status()[self.topic])["lag_ms"]) > 5000 and now)
+        self.assertEqual(status["state"], "COPY_STATE_COPYING")
+
     def test_an_offset_waits_for_the_outputs_before_it(self):
         self.create(transactions="true")
         self.create(b"job", suffix=".in")

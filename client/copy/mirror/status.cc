@@ -25,9 +25,9 @@ Error MeasureLag(Site& site, const v1::Topic& topic, const std::optional<ByParti
     input.last_append_times_ms[i] = last.value_or(RecordMark()).append_timestamp_ms;
   }
   status->set_lag_records(OffsetsBehind(input.ends, input.source_ends));
-  // Nobody knows what the source has accepted since its watermarks were read.
-  const bool outdated = !source_ends && status->state() != mirror::v1::COPY_STATE_COPYING;
-  status->set_lag_ms(std::max(LagMillis(input), outdated ? now_ms - report.source_time_ms() : 0));
+  const int64_t age_ms = now_ms - report.source_time_ms();
+  const bool outdated = !source_ends && (status->state() != mirror::v1::COPY_STATE_COPYING || age_ms > kLagOutdatedAfterMs);
+  status->set_lag_ms(std::max(LagMillis(input), outdated ? age_ms : 0));
   return {};
 }
 

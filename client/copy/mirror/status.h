@@ -12,6 +12,8 @@ namespace flotilla::copy {
 
 // A running mirror reports at least every 30 s, and a round may wait for a timeout.
 inline constexpr int64_t kReportStaleAfterMs = 120'000;
+// The source may have accepted records since it was last asked. From this age of a report, the lag includes that time.
+inline constexpr int64_t kLagOutdatedAfterMs = 5'000;
 
 // The state, the problem and the CopyInfo. Absent: the topic is no concern of a mirror.
 std::optional<CopyStatus> ClassifyTopic(const v1::Topic& topic, const std::optional<TopicStatus>& report, int64_t now_ms);
