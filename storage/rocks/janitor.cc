@@ -96,6 +96,7 @@ void Janitor::Stop() {
 void Janitor::Run() {
   while (true) {
     if (kept_space_.Due()) kept_space_.Round();
+    if (!sweeper_.active() && !kept_space_.rows_deleted() && std::exchange(wal_check_due_, false)) ReleaseWal();
     PublishProblems();
     const Work work = WaitForWork();
     if (work.stop) return;
@@ -166,7 +167,7 @@ void Janitor::Reclaim(const ReclaimJob& job) {
 }
 
 void Janitor::BeginSweep(const std::set<Family>& families) {
-  ReleaseWal();
+  wal_check_due_ = !ReleaseWal();
   kept_space_.RowsDeleted();
   sweeper_.Begin(families);
 }
@@ -200,14 +201,15 @@ void Janitor::PublishProblems() {
 }
 
 // A file of the WAL goes when no family has anything of it in memory alone.
-void Janitor::ReleaseWal() {
+bool Janitor::ReleaseWal() {
   const uint64_t wal_bytes = engine_.WalBytesOnDisk();
   const uint64_t tolerated = scarce_ ? 0 : (kept_space_.pointed_bytes() + engine_.TableBytes()) / kWalShare;
-  if (wal_bytes <= std::max(kWalBytesMin, tolerated)) return;
+  if (wal_bytes <= std::max(kWalBytesMin, tolerated)) return false;
   for (Family family = 0; family < engine_.pins().size(); ++family) {
     if (Flush(family)) continue;
     stuck_in_wal_ = {.unreclaimed_bytes = wal_bytes, .reclaim_error = "they are in the write-ahead log, and a flush needs more free space"};
   }
+  return true;
 }
 
 void Janitor::FlushPinned(uint64_t position) {

@@ -77,7 +77,8 @@ class Janitor {
   void BeginSweep(const std::set<Family>& families);
   void ContinueSweep() FLOTILLA_EXCLUDES(mutex_);
   void PublishProblems() FLOTILLA_EXCLUDES(mutex_);
-  void ReleaseWal();
+  // False: the WAL is small enough, relative to the data.
+  bool ReleaseWal();
   void FlushPinned(uint64_t position);
   // False: the disk has too little free space for it.
   bool Flush(Family family);
@@ -94,6 +95,7 @@ class Janitor {
   CompactionBrake brake_;
   Sweeper sweeper_;
   bool scarce_ = false;
+  bool wal_check_due_ = false;  // after the sweep, when the deleted rows no longer count as data
   Time::time_point check_at_;
   SpaceProblems stuck_in_tables_;
   SpaceProblems stuck_in_wal_;

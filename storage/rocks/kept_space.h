@@ -32,6 +32,8 @@ class KeptSpace {
   void Round();
   // Rows were deleted: a round is due even if RocksDB has deleted no file.
   void RowsDeleted() { rows_deleted_ = true; }
+  // Since the last round.
+  bool rows_deleted() const { return rows_deleted_; }
   // The size of all payloads that live rows point to, as of the last round.
   uint64_t pointed_bytes() const { return pointed_bytes_; }
   // What rounds could not free and will retry, and why. Empty: nothing.

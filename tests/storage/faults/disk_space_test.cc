@@ -159,6 +159,18 @@ TEST_P(DiskSpaceTest, ManySmallDeletionsAddUp) {
   ExpectDatabaseToShrinkTo(512 * kKiB + 256 * kKiB);
 }
 
+// The WAL may take an eighth of the data, and is below that when the sweep begins.
+TEST_P(DiskSpaceTest, TheWalShrinksWithTheData) {
+  options_.memtable_bytes = 24 * kMiB;
+  options_.write_buffer_bytes = 128 * kMiB;
+  Start(1);
+  AppendRounds(1260, kLarge);
+  Restart();
+  AppendRounds(105, kLarge);
+  Destroy(1);
+  ExpectDatabaseToShrinkTo(2 * kMiB);
+}
+
 TEST_P(DiskSpaceTest, RowsOfGroupsThatWereDestroyedBeforeARestartAreFreed) {
   options_.sweep_after = std::chrono::hours(1);
   Start(2);
