@@ -38,6 +38,12 @@ Status Blame(const std::string& who, const Status& status) {
   return blamed;
 }
 
+bool HasAllMembersOf(const internal::v1::BootstrapRequest& plan, const internal::v1::BootstrapRequest& other) {
+  return std::ranges::all_of(other.members(), [&plan](const internal::v1::FoundingMember& member) {
+    return std::ranges::count(plan.members(), member.node_uuid(), &internal::v1::FoundingMember::node_uuid) != 0;
+  });
+}
+
 }  // namespace
 
 internal::v1::BootstrapRequest EncodePlan(const metadata::Founding& plan, const std::string& cluster_name) {
@@ -264,18 +270,21 @@ void ClusterLife::Plan() {
   birth_->plan = *std::move(plan);
   // A question binds nobody: the others are not asked for a promise.
   if (birth_->validate_only) return AnswerBirth();
-  TellFounders();
+  for (const metadata::NodeDescription& founder : birth_->plan->founders) {
+    if (founder.uuid != options_.description.uuid) birth_->unasked.push_back(founder.peer_address);
+  }
+  // Two nodes that are no seeds cannot preempt each other. The first seed decides, so that they do not each hold some of the promises.
+  TellFounders(among_seeds ? birth_->unasked.size() : 1);
 }
 
-void ClusterLife::TellFounders() {
+void ClusterLife::TellFounders(size_t count) {
+  if (birth_->unasked.empty()) return AnswerBirth();
   internal::v1::BootstrapRequest plan = EncodePlan(*birth_->plan, options_.cluster_name);
   plan.set_validate_only(true);
-  std::vector<std::string> addresses;
-  for (const metadata::NodeDescription& founder : birth_->plan->founders) {
-    if (founder.uuid != options_.description.uuid) addresses.push_back(founder.peer_address);
-  }
-  birth_->waiting = addresses.size();
-  if (addresses.empty()) return AnswerBirth();
+  const auto end = birth_->unasked.begin() + static_cast<ptrdiff_t>(count);
+  const std::vector<std::string> addresses(birth_->unasked.begin(), end);
+  birth_->unasked.erase(birth_->unasked.begin(), end);
+  birth_->waiting = count;
   for (const std::string& address : addresses) {
     around_.network.Call(address, kBootstrap, plan.SerializeAsString(), limits::kPeerCallTimeout,
                          [this, address](const Result<std::string>& answer) { OnTold(address, answer); });
@@ -289,7 +298,7 @@ void ClusterLife::OnTold(const std::string& address, const Result<std::string>& 
   }
   if (--birth_->waiting > 0) return;
   if (!birth_->refusal.ok()) return EndBirth(birth_->refusal);
-  AnswerBirth();
+  TellFounders(birth_->unasked.size());
 }
 
 // All founders gave their word, or need not.
@@ -356,15 +365,16 @@ Result<internal::v1::BootstrapResponse> ClusterLife::Bootstrap(const internal::v
     return response;
   }
   FLOTILLA_RETURN_IF_ERROR(CheckPlan(request));
-  // Of two who found at the same time the smaller id wins, so that they do not keep each other waiting. The word that is taken back was
-  // one of several that the other needs; with all of them it has a cluster, and repeats its plan.
-  const bool promised = promised_until_ > around_.clock.Now() && promised_to_ < request.cluster_id();
+  // Of two who found at the same time the smaller id wins, so that they do not keep each other waiting. The earlier initiator may have
+  // all its promises already. So the winner's plan must include that node, which then refuses it.
+  const bool preempts = request.cluster_id() < promised_plan_.cluster_id() && HasAllMembersOf(request, promised_plan_);
+  const bool promised = promised_until_ > around_.clock.Now() && request.cluster_id() != promised_plan_.cluster_id() && !preempts;
   if (promised || birth_) {
     return Status(Reason::kNoLeader,
                   options_.description.peer_address + " is founding another cluster at this moment; retry in a few seconds");
   }
   if (request.validate_only()) {
-    promised_to_ = request.cluster_id();
+    promised_plan_ = request;
     promised_until_ = around_.clock.Now() + limits::kFoundingPromise;
   } else {
     FLOTILLA_RETURN_IF_ERROR(Found(request, false));

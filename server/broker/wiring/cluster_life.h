@@ -73,6 +73,7 @@ class ClusterLife {
     InitDone done;
     std::map<std::string, Result<internal::v1::NodeIdentity>> answers;  // by seed
     std::optional<metadata::Founding> plan;
+    std::vector<std::string> unasked;  // the founders whose promise has not been requested yet
     size_t waiting = 0;
     // Seeds that could not be reached are asked again until then: they may have been started a moment ago.
     MonotonicTime patience{};
@@ -84,8 +85,8 @@ class ClusterLife {
   void AskSeed(const std::string& seed);
   void OnSeed(const std::string& seed, const Result<std::string>& answer);
   void Plan();
-  // Asks the other founders for their word.
-  void TellFounders();
+  // Asks the next `count` of the other founders for their promise.
+  void TellFounders(size_t count);
   void OnTold(const std::string& address, const Result<std::string>& answer);
   void EndBirth(Status status);
   void AnswerBirth();
@@ -116,7 +117,7 @@ class ClusterLife {
   // failed holds for the next one.
   std::optional<Uuid> cluster_to_found_;
   // The word that was given to another founder.
-  std::string promised_to_;
+  internal::v1::BootstrapRequest promised_plan_;
   MonotonicTime promised_until_{};
   bool registered_ = false;
   MonotonicTime copy_since_{};  // it is told that it is a copy

@@ -1,4 +1,4 @@
-// A member that starts at another address than before: it may have moved, or be a copy of a node that lives.
+// A member that starts at another address than before: it may have moved, or be a copy of a node that lives. Concurrent bootstraps.
 #include "server/broker/wiring/cluster_life.h"
 
 #include <gmock/gmock.h>
@@ -211,6 +211,66 @@ TEST_F(MovedNodeTest, AProgramThatRemembersNoAddressTakesPart) {
   StartAt("n2:9651");
   EXPECT_TRUE(member_);
   EXPECT_EQ(file_.state.peer_address(), "n2:9651");
+}
+
+// Nodes 1 to 3 are the seeds, and no node is in a cluster.
+class ConcurrentInitTest : public MovedNodeTest {
+ protected:
+  void StartAs(uint64_t node) {
+    file_.state.Clear();
+    options_.description = NodeCalled(node);
+    StartAt(options_.description.peer_address);
+  }
+  bool Promises(char cluster, const std::vector<uint64_t>& nodes) {
+    std::vector<metadata::FounderAnswer> founders;
+    founders.reserve(nodes.size());
+    for (const uint64_t node : nodes) founders.push_back({.description = NodeCalled(node), .cluster = {}});
+    const Uuid id = *Uuid::FromBytes(std::string(16, cluster));
+    internal::v1::BootstrapRequest plan = EncodePlan(*metadata::PlanFounding(id, founders), options_.cluster_name);
+    plan.set_validate_only(true);
+    return life_->Bootstrap(plan).ok();
+  }
+  void InitAndAnswerHandshakes() {
+    life_->InitCluster({}, [](const Result<v1::InitClusterResponse>&) {});
+    for (const uint64_t seed : {1, 2, 3}) {
+      internal::v1::HandshakeResponse hello;
+      *hello.mutable_callee() = IdentityOf(NodeCalled(seed));
+      Answer(hello.SerializeAsString());
+    }
+  }
+};
+
+TEST_F(ConcurrentInitTest, AmongSeedsTheSmallerClusterIdWins) {
+  StartAs(2);
+  EXPECT_TRUE(Promises(20, {1, 2, 3}));
+  EXPECT_TRUE(Promises(10, {1, 2, 3}));
+  EXPECT_FALSE(Promises(20, {1, 2, 3}));
+}
+
+TEST_F(ConcurrentInitTest, APromiseHoldsAgainstAPlanThatLeavesOutItsInitiator) {
+  StartAs(2);
+  EXPECT_TRUE(Promises(20, {4, 1, 2, 3}));
+  EXPECT_FALSE(Promises(10, {5, 1, 2, 3}));
+  EXPECT_FALSE(Promises(10, {1, 2, 3}));
+  EXPECT_TRUE(Promises(20, {4, 1, 2, 9})) << "the same initiator retries after a seed was wiped";
+  clock_.now += std::chrono::seconds(10);
+  EXPECT_TRUE(Promises(10, {5, 1, 2, 3}));
+}
+
+TEST_F(ConcurrentInitTest, ANodeThatIsNoSeedNeedsTheFirstSeedsPromiseBeforeItAsksTheOthers) {
+  StartAs(4);
+  InitAndAnswerHandshakes();
+  ASSERT_THAT(Calls(), ElementsAre("Bootstrap at n1:9651"));
+  Answer(Status(Reason::kNoLeader, "promised to another cluster"));
+  ASSERT_THAT(Calls(), IsEmpty());
+
+  InitAndAnswerHandshakes();
+  Answer(std::string());
+  ASSERT_THAT(Calls(), ElementsAre("Bootstrap at n2:9651", "Bootstrap at n3:9651"));
+  Answer(std::string());
+  EXPECT_FALSE(member_);
+  Answer(std::string());
+  EXPECT_TRUE(member_);
 }
 
 }  // namespace
