@@ -101,8 +101,9 @@ bool Ledger::MayBeginAt(const PartitionName& partition, int64_t log_start) {
   if (log_start <= asked) return true;
   const TopicFacts* topic = TopicById(partition.first);
   if (topic == nullptr || topic->retention == 0) return false;
-  // The fastest of the machines' clocks makes 1.3 seconds of one.
-  const Time age = topic->retention * 3 / 4;
+  // The fastest of the machines' clocks makes 1.3 seconds of one. Such clocks also drift apart between the nodes' comparisons, and an
+  // append time is then wrong by their skew. Retention allows for two seconds of it.
+  const Time age = std::min(topic->retention, topic->retention + 2 * kSecond - clock_skew_()) * 3 / 4;
   const std::map<int64_t, uint64_t>& known = truth_[partition];
   for (auto at = known.lower_bound(asked); !clocks_jump_ && at != known.end() && at->first < log_start; ++at) {
     if (events_->now() - records_[at->second].attempted < age) return false;

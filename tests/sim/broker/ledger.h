@@ -10,6 +10,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <optional>
 #include <set>
@@ -74,8 +75,9 @@ class Ledger {
   }
 
   // Where time comes from, for records that go when they are old. `clocks_jump`: one that leads before it has heard of the right time may
-  // give its first records a wrong one, so that nobody can say how old they count.
-  void Follow(const EventQueue& events, bool clocks_jump) {
+  // give its first records a wrong one, so that nobody can say how old they count. `clock_skew` is between the two furthest clocks.
+  void Follow(const EventQueue& events, bool clocks_jump, std::function<Time()> clock_skew) {
+    clock_skew_ = std::move(clock_skew);
     events_ = &events;
     clocks_jump_ = clocks_jump;
   }
@@ -151,6 +153,7 @@ class Ledger {
   std::set<int64_t> producer_ids_;
   const EventQueue* events_ = nullptr;
   bool clocks_jump_ = false;
+  std::function<Time()> clock_skew_;
 };
 
 }  // namespace flotilla::sim::broker

@@ -40,7 +40,9 @@ void Nemesis::Start() {
   });
   recurring_.Every("clock-rate", faults.clock_rate, [this, &tally] {
     tally.Add("clock changed its rate");
-    Any().clock().SetRate(0.8 + static_cast<double>(random_.Below(50)) / 100);
+    Machine& machine = Any();
+    machine.clock().SetRate(0.8 + static_cast<double>(random_.Below(50)) / 100);
+    world_.trace().Story(machine.place(), "its clock runs at rate ", machine.clock().rate());
   });
   recurring_.Every("clock-jump", faults.clock_jump, [this, &tally] {
     tally.Add("clock jumped");

@@ -38,7 +38,7 @@ World::World(const Swarm& swarm, const Excerpt& excerpt, Trace::Mode mode, std::
       witness_(machines_, verdict_, tally_, trace_),
       ledger_(verdict_, tally_, &witness_),
       moves_(verdict_, tally_) {
-  ledger_.Follow(events_, swarm_.faults.clock_jump != 0);
+  ledger_.Follow(events_, swarm_.faults.clock_jump != 0, [this] { return (LatestWallMillis() - EarliestWallMillis()) * kMillisecond; });
   wires_.SetConditions(swarm_.wires);
   const Environment environment{
       .events = events_, .wires = wires_, .trace = trace_, .tally = tally_, .verdict = verdict_, .swarm = swarm_, .bucket = bucket_};
