@@ -31,7 +31,7 @@ class Client {
   Machine& AnyMachine() {
     for (;;) {
       Machine& machine = *world_.machines()[random_.Below(world_.machines().size())];
-      if (!stopped_ || !machine.removed()) return machine;
+      if (!world_.healed || !machine.removed()) return machine;
     }
   }
   Time About(Time mean) { return 1 + static_cast<Time>(random_.Below(static_cast<uint64_t>(2 * mean))); }

@@ -161,8 +161,8 @@ class Simulation {
     Phase("a cluster is born");
     for (uint32_t i = 0; i < world_.swarm().founders; ++i) world_.machines()[i]->Boot();
     for (const auto& client : clients_) {
-      // Without operators there is no cluster.
-      if (client->number() == 1 || world_.parts().Take("client", client->number())) client->Start();
+      // Without operators there is no cluster. An auditor waits from the start, so a run without it would always fail.
+      if (client->number() == 1 || !client->Waiting().empty() || world_.parts().Take("client", client->number())) client->Start();
     }
     if (!world_.swarm().calm_birth) return;
     world_.wires().SetConditions({});

@@ -83,6 +83,13 @@ constexpr uint64_t kSeedsThatFoundSomething[] = {
     10000147,  // a node left a group in the moment of an election, and took the word of nobody about who leads since
     20000025,  // a dropped partition outlived its node in the executor's queue (only AddressSanitizer sees it)
     90000523,  // the run ended after a node had applied a topic's deletion, and before the replica's deletion was synced
+
+    26088000,   // two nodes that are no seeds were initialized concurrently, and each created a cluster
+    36087582,   // three of five clocks drifted by 18 to 29 percent, and retention deleted records early
+    96087772,   // a damaged node with an old version was never upgraded, so it never learned of its removal
+    116087598,  // on slow disks every Commit timed out, and the retries kept the partition overloaded
+    116087825,  // the final reads timed out at removed nodes
+    116087870,  // a slow disk needed over ten minutes for objects of one batch each
 };
 
 class SeedTest : public testing::TestWithParam<uint64_t> {};

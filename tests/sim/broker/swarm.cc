@@ -209,6 +209,8 @@ Swarm MakeTiering(uint64_t seed) {
                 .token_interval = std::chrono::seconds(15)};
   // A transaction copies what one fetch returns, which is at most one object.
   if (swarm.transaction_clients != 0) swarm.tier.object_bytes *= 10;
+  // Uploading and evicting an object take a sync each, so a slow disk needs objects of several batches.
+  if (swarm.sick_disks != SickDisks::kNone) swarm.tier.object_bytes += 10 * (swarm.value_bytes_max + 300);
   swarm.bucket = {.fails = OneOf<uint64_t>(random, {0, 8, 50}),
                   .lies = OneOf<uint64_t>(random, {0, 10, 50}),
                   .stalls = OneOf<uint64_t>(random, {0, 10, 50}),

@@ -54,7 +54,7 @@ class TransactionClient : public Client, private ProduceListener {
   template <typename Response>
   void Call(const std::string& method, const google::protobuf::Message& request,
             std::function<void(const CallOutcome&, const Response&)> then) {
-    world_.connections().Call(place_, AnyMachine(), "/flotilla.v1." + method, request.SerializeAsString(), kCallTimeout,
+    world_.connections().Call(place_, AnyMachine(), "/flotilla.v1." + method, request.SerializeAsString(), CallTimeout(),
                               [this, method, done = std::move(then)](const CallOutcome& outcome) {
                                 Response response;
                                 response.ParseFromString(outcome.response);
@@ -84,6 +84,8 @@ class TransactionClient : public Client, private ProduceListener {
   TransactionLedger& ledger_;
 
  private:
+  // A slow disk may commit five entries a second. Concurrent Commits would all time out, and their retries would keep it overloaded.
+  Time CallTimeout() const { return world_.healed && world_.swarm().sick_disks != SickDisks::kNone ? 4 * kCallTimeout : kCallTimeout; }
   void OnAnswer(uint64_t stream, v1::ProduceStreamResponse answer) override;
   void OnBroken(uint64_t stream) override { EndProduce(stream, {.broken = true, .error = {}, .response = {}}); }
   void EndProduce(uint64_t stream, const CallOutcome& outcome);

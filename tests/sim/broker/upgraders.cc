@@ -99,7 +99,8 @@ void Upgraders::Finish() {
   world_.events().After(kFinishEvery, [this] { Finish(); });
   for (const auto& machine : world_.machines()) {
     // Nobody starts an old one any more, and what has stopped for its age may be what all wait for.
-    if (machine->features().max < kNewest && machine->down()) machine->Install({.min = 1, .max = kNewest});
+    const uint32_t known = machine->features().max;
+    if (known < kNewest && (machine->down() || known < machine->too_old_for())) machine->Install({.min = 1, .max = kNewest});
   }
   if (Machine* next = NextToUpgrade(); next != nullptr) {
     next->Install({.min = 1, .max = kNewest});
