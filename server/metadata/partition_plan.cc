@@ -29,6 +29,8 @@ NodeId FirstLeader(const Image& image, const Partition& partition) {
 
 // The first members of the group, as long as nobody but a rebuilt one of them can be missing: those of a
 // partition whose settled replicas are all in their first life. Empty: others took their places.
+// After the replication factor was lowered, these are only the remaining ones. That is safe: a majority of them
+// has committed that change, and votes for no replica that lacks it.
 std::vector<ReplicaId> FirstMembers(const Partition& partition) {
   const std::vector<ReplicaId>& settled = partition.movement ? partition.movement->settled : partition.replicas;
   const bool first = std::all_of(settled.begin(), settled.end(), [](const ReplicaId& replica) { return replica.incarnation == 0; });

@@ -95,6 +95,9 @@ void MovesWatch::Note(Machine& machine, const raft::RaftCore& core) {
   // A newcomer knows of nobody until it is told.
   if (configuration.empty()) return;
   if (!IsOfThisHistory(core)) return;
+  // A replica that is created after the replication factor was lowered starts with that committed configuration (FirstMembers).
+  const auto is_same = [&configuration](const auto& committed) { return committed.second == configuration; };
+  if (index == LogIndex{} && std::ranges::any_of(history_[core.group()], is_same)) return;
   const auto [at, added] = history_[core.group()].emplace(index, configuration);
   if (!added && !(at->second == configuration)) {
     verdict_.Violated("one history of configurations", "group ", core.group(), " has two configurations at ", index, ": ", at->second,
