@@ -188,19 +188,19 @@ void EndCheck::MakeAndDeleteTopic() {
                                 world_.events().After(kAgainAfter, [this] { MakeAndDeleteTopic(); });
                                 return;
                               }
-                              v1::DeleteTopicRequest remove;
-                              remove.mutable_topic()->set_name("after-all");
-                              remove.set_now(true);
-                              remove.set_request_id("end-delete-" + std::to_string(round_));
-                              world_.connections().Call(place_, AnyMachine(), "/flotilla.v1.AdminService/DeleteTopic",
-                                                        remove.SerializeAsString(), kTimeout, [this](const CallOutcome& gone) {
-                                                          if (!gone.ok()) {
-                                                            missing_ = "a topic cannot be deleted: " + gone.ToString();
-                                                            world_.events().After(kAgainAfter, [this] { MakeAndDeleteTopic(); });
-                                                            return;
-                                                          }
-                                                          OneDone();
-                                                        });
+                              DeleteTopic();
+                            });
+}
+
+void EndCheck::DeleteTopic() {
+  v1::DeleteTopicRequest request;
+  request.mutable_topic()->set_name("after-all");
+  request.set_now(true);
+  request.set_request_id("end-delete-" + std::to_string(round_));
+  world_.connections().Call(place_, AnyMachine(), "/flotilla.v1.AdminService/DeleteTopic", request.SerializeAsString(), kTimeout,
+                            [this](const CallOutcome& gone) {
+                              if (gone.ok()) return OneDone();
+                              Again("a topic cannot be deleted: " + gone.ToString(), std::bind_front(&EndCheck::DeleteTopic, this));
                             });
 }
 

@@ -37,6 +37,7 @@ class EndCheck final : public Client {
   void WriteOne(TopicFacts* topic, int32_t partition, Machine& machine);
   bool SickOneLeadsNothing() const;
   void MakeAndDeleteTopic();
+  void DeleteTopic();
   void ReadAll();
   // What is old goes, although nobody writes any more.
   void AwaitExpiry();

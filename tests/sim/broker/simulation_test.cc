@@ -84,6 +84,7 @@ constexpr uint64_t kSeedsThatFoundSomething[] = {
     20000025,  // a dropped partition outlived its node in the executor's queue (only AddressSanitizer sees it)
     90000523,  // the run ended after a node had applied a topic's deletion, and before the replica's deletion was synced
 
+    6091068,    // the final check repeated a topic's creation after a deletion with an unknown outcome
     26088000,   // two nodes that are no seeds were initialized concurrently, and each created a cluster
     36087582,   // three of five clocks drifted by 18 to 29 percent, and retention deleted records early
     46088209,   // a node created its replica only after the replication factor had been lowered
