@@ -415,12 +415,10 @@ void Replicas::OnPartitionLeadership(GroupId group, const raft::StateMachine::Le
   // One that is no member, or will not be for long, is not told who leads: that it hears nobody means nothing.
   const Leader last = around_.leaders.Of(group);
   if (!HearsLeader(group) && last.node != self_) return;
-  // A candidate's term may not be durable yet. After a crash it could lead in a lower one, which the other nodes would ignore for good.
-  Term term = leadership.term;
-  const bool campaigns = leadership.role == raft::Role::kPreCandidate || leadership.role == raft::Role::kCandidate;
-  if (const raft::RaftCore* core = around_.host.Find(group); campaigns && core != nullptr) {
-    term = std::min(term, std::max(last.epoch, core->log().end().last.term));
-  }
+  // Only a term that had a leader is reported. The group may never reach a higher one, if this replica crashes or is removed. The other
+  // nodes would then ignore its leader for good.
+  const raft::RaftCore* core = around_.host.Find(group);
+  const Term term = std::min(leadership.term, std::max(last.epoch, core == nullptr ? Term{} : core->log().end().last.term));
   around_.leaders.Learn(group, {.node = {}, .epoch = term});
   around_.leaders.Lost(group, term);
 }

@@ -88,6 +88,7 @@ constexpr uint64_t kSeedsThatFoundSomething[] = {
     26088000,   // two nodes that are no seeds were initialized concurrently, and each created a cluster
     36087582,   // three of five clocks drifted by 18 to 29 percent, and retention deleted records early
     46088209,   // a node created its replica only after the replication factor had been lowered
+    46090174,   // a removed replica reported a term that never had a leader, and the other nodes ignored the real leader for good
     96087772,   // a damaged node with an old version was never upgraded, so it never learned of its removal
     116087598,  // on slow disks every Commit timed out, and the retries kept the partition overloaded
     116087825,  // the final reads timed out at removed nodes

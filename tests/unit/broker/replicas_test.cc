@@ -549,5 +549,17 @@ TEST_F(ReplicasTest, WhatWasGivenUpIsDeletedWhenItComesBack) {
   EXPECT_EQ(Stored(), "none");
 }
 
+TEST_F(ReplicasTest, ATermWithoutALeaderDoesNotHideTheLeaderOfAnEarlierOne) {
+  Create(3);
+  BeginAndConfirm();
+  raft::PeerMessage message{.from = NodeId{3}, .to = NodeId{1}};
+  message.messages.push_back({.group = kPartition, .from = On(3), .to = On(1), .term = Term{6}, .body = raft::VoteRequest{}});
+  host_->Receive(std::move(message));
+  Settle();
+  ASSERT_EQ(host_->Find(kPartition)->term(), Term{6});
+  leaders_->Learn(kPartition, {.node = NodeId{2}, .epoch = Term{5}});
+  EXPECT_EQ(leaders_->Of(kPartition).node, NodeId{2});
+}
+
 }  // namespace
 }  // namespace flotilla::broker
