@@ -49,6 +49,7 @@ void Nemesis::Start() {
     Machine& machine = world_.swarm().retention == 0 ? Any() : *world_.machines().front();
     const int64_t most = world_.swarm().clock_jump_ms_max;
     machine.clock().Jump(static_cast<int64_t>(random_.Below(static_cast<uint64_t>(2 * most))) - most);
+    world_.trace().Story(machine.place(), "its clock jumps to ", machine.clock().WallMillis(), " ms");
   });
   recurring_.Every("slow-disk", faults.disk_slow, [this, &tally] {
     Machine& machine = Any();

@@ -167,7 +167,10 @@ void Operators::DeleteTopic() {
   request.set_now(world_.swarm().delete_grace == 0);
   Insist("/flotilla.v1.AdminService/DeleteTopic", request.SerializeAsString(), [this, topic](const CallOutcome& outcome) {
     v1::DeleteTopicResponse response;
-    if (outcome.ok()) {
+    // A clock jump can expire the request id, as for a creation.
+    const bool id_expired =
+        outcome.error && outcome.error->reason() == v1::ERROR_REASON_TOPIC_NOT_FOUND && world_.swarm().faults.clock_jump != 0;
+    if (outcome.ok() || id_expired) {
       topic->deleted = true;
       world_.tally().Add("topic deleted");
       const bool kept = response.ParseFromString(outcome.response) && response.topic().state() == v1::TOPIC_STATE_DELETED;
