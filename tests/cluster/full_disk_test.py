@@ -201,6 +201,9 @@ class FullDiskTest(ClusterTest):
         wait_until("health says so", lambda: "CLEANING_STALLED" in problems(self.cluster))
         for disk in self.disks:
             disk.empty()
+        # Health alone does not show that the index is built: a leader change clears the problem for a moment.
+        lookup = [cli(), "-b", self.cluster.addresses(), "get", self.topic, "0"]
+        wait_until("the key is indexed", lambda: subprocess.run(lookup, capture_output=True, check=False).returncode == 0)
         wait_until("it goes on", lambda: "CLEANING_STALLED" not in problems(self.cluster))
         self.assertEqual(flotilla(self.cluster, "get", self.topic, "0"), "first\n")
 
