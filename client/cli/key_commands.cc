@@ -5,6 +5,7 @@
 #include "client/cli/commands.h"
 #include "client/cli/exit_codes.h"
 #include "client/cli/session.h"
+#include "client/cpp/call_for_result.h"
 #include "client/text/record_text.h"
 #include "client/text/text.h"
 #include "flotilla/v1/consume.pb.h"
@@ -57,12 +58,10 @@ int GetKey(Session& session, const KeyOptions& options) {
   request.set_stale_ok(options.stale_ok);
   if (options.partition) request.set_partition(*options.partition);
   v1::LookupResponse response;
-  if (client::Error error = session.Call(request, &response); !error.ok()) return session.Fail(error);
-  if (response.results().empty()) {
-    return session.Fail(client::Error(client::ErrorCode::kInternal, "INTERNAL", client::Retry::kSafe, "the answer has no result"));
-  }
+  const client::Error failure =
+      client::CallForResult(session.client(), "/flotilla.v1.ConsumeService/Lookup", client::CallEffect::kReads, request, &response);
+  if (!failure.ok()) return session.Fail(failure);
   const v1::LookupResult& result = response.results(0);
-  if (result.has_error()) return session.Fail(client::Error::From(result.error()));
   if (!result.has_record()) {
     return session.Fail(client::Error(client::ErrorCode::kNotFound, "KEY_NOT_FOUND", client::Retry::kNever,
                                       "topic '" + options.topic + "' has no record with the key '" + Excerpt(options.key) + "'" +

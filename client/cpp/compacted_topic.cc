@@ -1,15 +1,12 @@
 #include "client/cpp/compacted_topic.h"
 
-#include <algorithm>
-#include <thread>
-
+#include "client/cpp/call_for_result.h"
 #include "flotilla/v1/consume.pb.h"
 #include "flotilla/v1/produce.pb.h"
 
 namespace flotilla::client {
 namespace {
 
-constexpr Duration kResultRetryPause = std::chrono::milliseconds(100);
 constexpr int32_t kScanPageRecords = 1000;
 
 KeyedRecord KeyedRecordOf(const v1::StoredRecord& stored) {
@@ -23,27 +20,6 @@ KeyedRecord KeyedRecordOf(const v1::StoredRecord& stored) {
   return keyed;
 }
 
-// For an idempotent call with one result, which has an error of its own: Client::Call retries only the errors of the call.
-template <typename Response>
-Error CallForResult(Client& client, const std::string& method, const google::protobuf::MessageLite& request, Response* response) {
-  const MonotonicTime deadline = client.clock().Now() + client.options().call_timeout;
-  Error unclear;
-  while (true) {
-    Error error = client.Call(method, request, response, {.timeout = deadline - client.clock().Now()});
-    if (error.ok() && response->results_size() != 1) {
-      return Error(ErrorCode::kInternal, reasons::kCorruptMessage, Retry::kIfIdempotent, "the response to " + method + " has no result");
-    }
-    const bool of_result = error.ok() && response->results(0).has_error();
-    if (of_result) error = Error::From(response->results(0).error());
-    if (error.ok() || error.retry() == Retry::kNever) return error;
-    if (error.retry() == Retry::kIfIdempotent) unclear = error;
-    const Duration pause = std::max(kResultRetryPause, error.retry_after());
-    // A later attempt that surely failed does not undo an earlier one that may have been applied.
-    if (!of_result || client.clock().Now() + pause >= deadline) return unclear.ok() ? error : unclear;
-    std::this_thread::sleep_for(pause);
-  }
-}
-
 }  // namespace
 
 Result<std::optional<KeyedRecord>> CompactedTopic::Get(std::string_view key, KeyReadOptions options) {
@@ -53,7 +29,8 @@ Result<std::optional<KeyedRecord>> CompactedTopic::Get(std::string_view key, Key
   request.add_keys(std::string(key));
   request.set_stale_ok(options.stale_ok);
   v1::LookupResponse response;
-  if (Error error = CallForResult(client_, "/flotilla.v1.ConsumeService/Lookup", request, &response); !error.ok()) return error;
+  Error error = CallForResult(client_, "/flotilla.v1.ConsumeService/Lookup", CallEffect::kReads, request, &response);
+  if (!error.ok()) return error;
   if (!response.results(0).has_record()) return std::optional<KeyedRecord>();
   return std::optional(KeyedRecordOf(response.results(0).record()));
 }
@@ -112,7 +89,7 @@ Result<RecordMetadata> CompactedTopic::Write(std::string_view key, std::optional
   record.set_key(std::string(key));
   if (value) record.set_value(std::string(*value));
   v1::ProduceResponse response;
-  Error error = CallForResult(client_, "/flotilla.v1.ProduceService/Produce", request, &response);
+  Error error = CallForResult(client_, "/flotilla.v1.ProduceService/Produce", CallEffect::kWrites, request, &response);
   // After any other failure the write may still be in flight, so its producer id is not used again.
   if (error.ok() || error.reason() == reasons::kKeyChanged) {
     const std::lock_guard lock(mutex_);

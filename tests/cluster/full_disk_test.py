@@ -199,13 +199,14 @@ class FullDiskTest(ClusterTest):
         self.assert_error(self.put(0, VALUE).error, "DISK_FULL")
         flotilla(self.cluster, "topic", "alter", self.topic, "--set", "cleanup=compact", "--yes")
         wait_until("health says so", lambda: "CLEANING_STALLED" in problems(self.cluster))
-        for disk in self.disks:
-            disk.empty()
-        # Health alone does not show that the index is built: a leader change clears the problem for a moment.
-        lookup = [cli(), "-b", self.cluster.addresses(), "get", self.topic, "0"]
-        wait_until("the key is indexed", lambda: subprocess.run(lookup, capture_output=True, check=False).returncode == 0)
+        get = [cli(), "-b", self.cluster.addresses(), "get", self.topic, "0", "--timeout"]
+        with subprocess.Popen([*get, "60s"], stdout=subprocess.PIPE) as retrying:
+            for timeout in ("7s", "4s"):  # each ends during a retry
+                self.assertIn(b"not indexed yet", subprocess.run([*get, timeout], capture_output=True, check=False).stderr)
+            for disk in self.disks:
+                disk.empty()
+            self.assertEqual(retrying.stdout.read(), b"first\n")
         wait_until("it goes on", lambda: "CLEANING_STALLED" not in problems(self.cluster))
-        self.assertEqual(flotilla(self.cluster, "get", self.topic, "0"), "first\n")
 
     def test_space_is_freed_while_a_replica_is_away(self):
         self.create_topic()
