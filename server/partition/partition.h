@@ -155,7 +155,6 @@ class Partition final : private raft::Timer, private PartitionMachine::Observer,
   const tier::Manifest& manifest() const { return machine_.manifest(); }
   const Tiering& tiering() const { return tiering_; }
   Offset high_watermark() const { return machine_.high_watermark(); }
-  Offset batches_end() const { return machine_.batches_end(); }
   // The log start offset and the manifest are ahead of the applied entries.
   bool replaying() const { return machine_.replaying(); }
   uint64_t waiting_appends() const { return produce_.counters().waiting; }

@@ -14,6 +14,17 @@ void Put(const std::string& name, const std::string& value, google::protobuf::Ma
   (*settings)[name] = value;
 }
 
+// After a recovery the metadata has one voter. If its program is too old, it says so, and the operator retries after the upgrade.
+bool AwaitsUpgrade(const World& world, const v1::Error& error) {
+  return world.swarm().lost_disks != 0 && error.reason() == v1::ERROR_REASON_REPLICA_FAULTED && error.metadata().contains("feature_level");
+}
+
+// Whether a retry may get `reason` because clocks have jumped so far that its request id has expired.
+bool IsDueToExpiredId(const World& world, const CallOutcome& outcome, v1::ErrorReason reason) {
+  return outcome.error && outcome.error->reason() == reason && world.swarm().faults.clock_jump != 0 &&
+         world.LatestWallMillis() - world.LowestWallMillis() >= limits::kRememberedRequestMillis;
+}
+
 }  // namespace
 
 void Operators::Start() {
@@ -35,7 +46,7 @@ void Operators::Insist(const char* method, const std::string& request, Done done
     world_.Tell(place_, "asks machine ", machine.place(), " for ", method);
     world_.connections().Call(place_, machine, method, request, kTimeout, [this, self, done, method](const CallOutcome& outcome) {
       world_.Tell(place_, method, ": ", outcome.ToString());
-      if (outcome.ok() || (outcome.error && outcome.error->retry() == v1::RETRY_NEVER)) {
+      if (outcome.ok() || (outcome.error && outcome.error->retry() == v1::RETRY_NEVER && !AwaitsUpgrade(world_, *outcome.error))) {
         --open_;
         return done(outcome);
       }
@@ -147,8 +158,7 @@ void Operators::Created(const std::string& name, const CallOutcome& outcome, boo
   } else {
     topic.create_unknown = true;
   }
-  // Clocks that jump by as long as requests are remembered make nodes forget that this one was carried out.
-  const bool forgotten = outcome.error && outcome.error->reason() == v1::ERROR_REASON_TOPIC_EXISTS && world_.swarm().faults.clock_jump != 0;
+  const bool forgotten = IsDueToExpiredId(world_, outcome, v1::ERROR_REASON_TOPIC_EXISTS);
   const bool no_place = outcome.error && outcome.error->reason() == v1::ERROR_REASON_NOT_ENOUGH_NODES;
   // A partition of it may have been lost before anybody was told of it (Rescuers::GiveUp).
   const bool given_up = topic.delete_asked;
@@ -167,10 +177,7 @@ void Operators::DeleteTopic() {
   request.set_now(world_.swarm().delete_grace == 0);
   Insist("/flotilla.v1.AdminService/DeleteTopic", request.SerializeAsString(), [this, topic](const CallOutcome& outcome) {
     v1::DeleteTopicResponse response;
-    // A clock jump can expire the request id, as for a creation.
-    const bool id_expired =
-        outcome.error && outcome.error->reason() == v1::ERROR_REASON_TOPIC_NOT_FOUND && world_.swarm().faults.clock_jump != 0;
-    if (outcome.ok() || id_expired) {
+    if (outcome.ok() || IsDueToExpiredId(world_, outcome, v1::ERROR_REASON_TOPIC_NOT_FOUND)) {
       topic->deleted = true;
       world_.tally().Add("topic deleted");
       const bool kept = response.ParseFromString(outcome.response) && response.topic().state() == v1::TOPIC_STATE_DELETED;

@@ -25,7 +25,9 @@ class SimClock final : public Clock {
   void Jump(int64_t milliseconds) {
     highest_ms_ = HighestWallMillis();
     jumped_ms_ += milliseconds;
+    lowest_ms_ = std::min(lowest_ms_, WallMillis());
   }
+  int64_t LowestWallMillis() const { return lowest_ms_; }
   int64_t HighestWallMillis() const { return std::max(highest_ms_, WallMillis()); }
 
  private:
@@ -41,6 +43,7 @@ class SimClock final : public Clock {
   Time since_ = 0;
   double rate_ = 1;
   int64_t jumped_ms_ = 0;
+  int64_t lowest_ms_ = kBeginMillis + kBeginMicros / 1000;
   int64_t highest_ms_ = 0;  // before the last jump
 };
 

@@ -211,6 +211,8 @@ Swarm MakeTiering(uint64_t seed) {
   if (swarm.transaction_clients != 0) swarm.tier.object_bytes *= 10;
   // Uploading and evicting an object take a sync each, so a slow disk needs objects of several batches.
   if (swarm.sick_disks != SickDisks::kNone) swarm.tier.object_bytes += 10 * (swarm.value_bytes_max + 300);
+  // A real object has 32 blocks. With a thousand, the footers on one reader's path would not fit into the cache together.
+  swarm.tier.block_bytes = std::max(swarm.tier.block_bytes, swarm.tier.object_bytes / 64);
   swarm.bucket = {.fails = OneOf<uint64_t>(random, {0, 8, 50}),
                   .lies = OneOf<uint64_t>(random, {0, 10, 50}),
                   .stalls = OneOf<uint64_t>(random, {0, 10, 50}),

@@ -28,6 +28,16 @@ bool EvictsEverything(const metadata::Topic& topic) {
   return metadata::IsTiered(topic) && topic.configs.at("tiering") == "on" && topic.configs.at("local_retention_bytes") == "0";
 }
 
+// A copy may end in gaps, which are uploaded only with a later batch.
+bool HasOnlyGaps(const storage::LogStore& log, GroupId group, Offset from, Offset end) {
+  while (from < end) {
+    const Result<storage::EntryHeader> header = log.FindOffset(group, from);
+    if (!header.ok() || header->has_records()) return false;
+    from = header->end_offset();
+  }
+  return true;
+}
+
 }  // namespace
 
 TierAuditor::TierAuditor(World& world) : Client(world) {
@@ -218,7 +228,8 @@ std::string TierAuditor::Unsettled(const metadata::Topic& topic, uint32_t partit
     const partition::Partition* leader = core != nullptr && core->leads_surely() ? machine->broker().PartitionOf(group) : nullptr;
     if (leader == nullptr) continue;
     const Offset uploaded_end = state.manifest.uploaded_end().offset;
-    if (uploaded_end < leader->batches_end() && leader->log_start() < leader->batches_end()) return name + " is not uploaded";
+    const Offset first = std::max(uploaded_end, leader->log_start());
+    if (!HasOnlyGaps(machine->store(), group, first, leader->high_watermark())) return name + " is not uploaded";
     if (leader->stored_start() < uploaded_end) return name + " is not evicted: " + leader->tiering().problem().ToString();
     return "";
   }

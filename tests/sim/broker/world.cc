@@ -108,6 +108,12 @@ int64_t World::EarliestWallMillis() const {
   return earliest;
 }
 
+int64_t World::LowestWallMillis() const {
+  int64_t lowest = std::numeric_limits<int64_t>::max();
+  for (const auto& machine : machines_) lowest = std::min(lowest, machine->clock().LowestWallMillis());
+  return lowest;
+}
+
 void World::CheckImage(Machine& machine) {
   const metadata::Shared<metadata::Image> image = machine.broker().metadata();
   if (image == nullptr || !image->cluster) return;

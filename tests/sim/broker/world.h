@@ -63,6 +63,8 @@ class World final : private MachineOwner, private PeerDirectory {
   // The highest time that any machine's wall clock has shown, and the lowest that one shows now.
   int64_t LatestWallMillis() const;
   int64_t EarliestWallMillis() const;
+  // The lowest time that any wall clock has ever shown.
+  int64_t LowestWallMillis() const;
 
  private:
   void OnSubmit(Machine& machine, const storage::WriteTask& task) override {
