@@ -12,6 +12,7 @@ namespace {
 
 // Twice the largest record, which leaves space for base64 and escapes in JSON.
 constexpr size_t kLineBytesMax = size_t{64} << 20;
+constexpr size_t kFillBytesMax = size_t{1} << 20;
 constexpr size_t kMarkBytesMax = 4;
 
 client::Error TextInputError(std::string message) {
@@ -120,10 +121,13 @@ bool TextInput::Fill() {
     return text_.size() > before;
   }
   // Read only the available bytes: more may arrive much later.
-  const std::streamsize there = std::clamp<std::streamsize>(source_.in.rdbuf()->in_avail(), 1, 1 << 20);
+  const auto available = static_cast<size_t>(std::max<std::streamsize>(source_.in.rdbuf()->in_avail(), 1));
+  const size_t there = std::min(available, kFillBytesMax);
+  // A long line that grew by doubling would leave as much again behind in freed buffers.
+  if (text_.size() >= kFillBytesMax) text_.reserve(std::min(text_.size() + available, kLineBytesMax));
   const size_t before = undecoded_.size();
-  undecoded_.resize(before + static_cast<size_t>(there));
-  source_.in.read(undecoded_.data() + before, there);
+  undecoded_.resize(before + there);
+  source_.in.read(undecoded_.data() + before, static_cast<std::streamsize>(there));
   if (encoding_ == Encoding::kUnknown) FindEncoding(/*more_may_come=*/true);
   else Decode();
   return true;
