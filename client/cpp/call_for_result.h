@@ -25,10 +25,10 @@ Error CallForResult(Client& client, const std::string& method, CallEffect effect
     if (error.ok() && response->results_size() != 1) {
       return Error(ErrorCode::kInternal, reasons::kCorruptMessage, Retry::kIfIdempotent, "the response to " + method + " has no result");
     }
-    // The timeout of the last retry would hide why a read was refused.
-    if (effect == CallEffect::kReads && !previous.ok() && error.reason() == reasons::kDeadlineExceeded) return previous;
     const bool of_result = error.ok() && response->results(0).has_error();
     if (of_result) error = Error::From(response->results(0).error());
+    // The timeout of the last retry would hide why a read was refused.
+    if (effect == CallEffect::kReads && !previous.ok() && error.reason() == reasons::kDeadlineExceeded) return previous;
     if (error.ok() || error.retry() == Retry::kNever) return error;
     if (error.retry() == Retry::kIfIdempotent) unclear = error;
     const Duration pause = std::max(kResultRetryPause, error.retry_after());

@@ -336,10 +336,11 @@ void KeyReads::Run(uint64_t number) {
     status = Status(Reason::kNoLeader, "this replica lost the leadership meanwhile; retry");
   }
   if (status.ok()) status = context_.KnowsKeys();
-  if (status.reason() == Reason::kNotCaughtUp && context_.now < row.came_at + kIndexWaitTicks) return;  // Advance checks again
+  const raft::Tick deadline = std::visit([](const auto& call) { return call.deadline; }, row.call);
+  // Advance checks a waiting read again.
+  if (status.reason() == Reason::kNotCaughtUp && context_.now < std::min(deadline, row.came_at + kIndexWaitTicks)) return;
   if (status.ok() && context_.machine.indexed_end() < row.needs_indexed) {
-    const raft::Tick deadline = std::visit([](const auto& call) { return call.deadline; }, row.call);
-    if (context_.now < deadline) return;  // Advance checks again
+    if (context_.now < deadline) return;
     status = NotIndexed(row.needs_indexed);
   }
   if (!status.ok()) return Answer(number, {.status = status, .records = {}, .upto = {}});
