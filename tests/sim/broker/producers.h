@@ -24,6 +24,8 @@ class Client {
   virtual void Stop() { stopped_ = true; }
   // What it still waits for; empty: nothing.
   virtual std::string Waiting() const { return ""; }
+  // Whether it waits for a backlog that still shrinks. Only that may outlast the time for healing.
+  virtual bool CatchingUp() const { return false; }
 
  protected:
   // A random machine. After Stop it is never one whose node was removed: requests to it only time out, and the client would miss the

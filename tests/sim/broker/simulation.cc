@@ -1,5 +1,6 @@
 #include "tests/sim/broker/simulation.h"
 
+#include <algorithm>
 #include <map>
 #include <memory>
 #include <set>
@@ -188,7 +189,8 @@ class Simulation {
     for (const auto& client : clients_) client->Stop();
     const Time deadline = world_.now() + HealingMax();
     std::string waiting = "the cluster is not founded";
-    while (world_.verdict().ok() && world_.now() < deadline) {
+    const auto is_stuck = [](const auto& client) { return !client->Waiting().empty() && !client->CatchingUp(); };
+    while (world_.verdict().ok() && (world_.now() < deadline || (world_.cluster_made && std::ranges::none_of(clients_, is_stuck)))) {
       RunUntil(world_.now() + 200 * kMillisecond);
       nemesis_.BootAll();
       if (!world_.cluster_made) continue;

@@ -15,6 +15,7 @@ namespace flotilla::sim::broker {
 namespace {
 
 constexpr Time kTierLookEvery = 250 * kMillisecond;
+constexpr Time kUploadPauseMax = 5 * kSecond;
 
 std::vector<const metadata::Topic*> TopicsOfUsers(const metadata::Image& image) {
   std::vector<const metadata::Topic*> topics;
@@ -144,6 +145,7 @@ void TierAuditor::OnPut(const std::string& name, const Bytes& content) {
     const auto covers = [offset](const tier::OffsetRange& range) { return range.first <= offset && offset < range.end; };
     const std::pair batch(entry.header.checksum, std::ranges::any_of(footer->aborted, covers));
     if (batch.second) world_.tally().Add("aborted batch uploaded");
+    if (!log->second.uploaded.contains(offset)) new_batch_uploaded_at_ = world_.now();
     if (log->second.uploaded.emplace(offset, batch).first->second != batch) {
       world_.verdict().Violated("every upload of an offset has the same batch", name, " differs at ", offset);
     }
@@ -216,6 +218,9 @@ void TierAuditor::CheckRestore(const Log& log, const std::string& folder) {
 }
 
 // --- After the faults
+
+// A partition uploads and evicts ten objects a second, and may have thousands of tiny ones.
+bool TierAuditor::CatchingUp() const { return world_.now() - new_batch_uploaded_at_ < kUploadPauseMax; }
 
 std::string TierAuditor::Unsettled(const metadata::Topic& topic, uint32_t partition) {
   const std::string name = topic.name + "/" + std::to_string(partition);

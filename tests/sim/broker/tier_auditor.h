@@ -17,6 +17,7 @@ class TierAuditor final : public Client {
   void Start() override;
   void Stop() override;
   std::string Waiting() const override { return missing_; }
+  bool CatchingUp() const override;
 
  private:
   struct State {
@@ -49,6 +50,7 @@ class TierAuditor final : public Client {
 
   std::map<std::string, Log> logs_;  // by folder
   std::map<std::string, Bytes> written_;
+  Time new_batch_uploaded_at_ = 0;
   std::string missing_ = "tiering was never checked";
 };
 
