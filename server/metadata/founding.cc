@@ -26,7 +26,7 @@ Status CheckFounders(std::span<const FounderAnswer> answers) {
     const NodeDescription& node = answer.description;
     if (answer.cluster) {
       return Refuse(Refusal::kAlreadyInitialized,
-                    node.peer_address + " belongs to cluster " + answer.cluster->ToString() + " already; a cluster is initialised once")
+                    node.peer_address + " belongs to cluster " + answer.cluster->ToString() + " already; a cluster is initialized once")
           .With("cluster_id", answer.cluster->ToString())
           .With("address", node.peer_address);
     }

@@ -24,7 +24,7 @@ std::string UuidText(const std::string& bytes) {
 
 Status AlreadyIn(const std::string& who, const std::string& cluster_bytes) {
   return Refuse(Refusal::kAlreadyInitialized,
-                who + " belongs to cluster " + UuidText(cluster_bytes) + " already; a cluster is initialised once")
+                who + " belongs to cluster " + UuidText(cluster_bytes) + " already; a cluster is initialized once")
       .With("cluster_id", UuidText(cluster_bytes))
       .With("address", who);
 }
@@ -200,10 +200,11 @@ void ClusterLife::InitCluster(const v1::InitClusterRequest& request, InitDone do
   }
   if (const Duration left = promised_until_ - around_.clock.Now(); left > Duration::zero()) {
     return done(Status(Reason::kNoLeader, "another node is founding a cluster with this one; retry in " +
-                                              std::to_string(left / std::chrono::seconds(1) + 1) + " seconds"));
+                                              std::to_string(left / std::chrono::seconds(1) + 1) + " s"));
   }
   birth_ = Birth{};
   birth_->validate_only = request.validate_only();
+  birth_->if_needed = request.if_needed();
   birth_->done = std::move(done);
   birth_->patience = around_.clock.Now() + limits::kSeedPatience;
   AskSeeds();
@@ -319,6 +320,10 @@ void ClusterLife::AnswerBirth() {
 
 // By value: it often is the birth's own.
 void ClusterLife::EndBirth(Status status) {
+  if (birth_->if_needed && RefusalOf(status) == Refusal::kAlreadyInitialized) {
+    status = Status(Reason::kNoLeader, "the cluster is already initialized, and this node has not joined it yet; " +
+                                           (last_problem_.empty() ? "retry in a few seconds" : last_problem_));
+  }
   const InitDone done = std::move(birth_->done);
   birth_.reset();
   done(status);
@@ -370,8 +375,7 @@ Result<internal::v1::BootstrapResponse> ClusterLife::Bootstrap(const internal::v
   const bool preempts = request.cluster_id() < promised_plan_.cluster_id() && HasAllMembersOf(request, promised_plan_);
   const bool promised = promised_until_ > around_.clock.Now() && request.cluster_id() != promised_plan_.cluster_id() && !preempts;
   if (promised || birth_) {
-    return Status(Reason::kNoLeader,
-                  options_.description.peer_address + " is founding another cluster at this moment; retry in a few seconds");
+    return Status(Reason::kNoLeader, options_.description.peer_address + " is busy with a concurrent cluster init; retry in a few seconds");
   }
   if (request.validate_only()) {
     promised_plan_ = request;

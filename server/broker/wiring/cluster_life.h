@@ -70,6 +70,7 @@ class ClusterLife {
   // A birth under way.
   struct Birth {
     bool validate_only = false;
+    bool if_needed = false;
     InitDone done;
     std::map<std::string, Result<internal::v1::NodeIdentity>> answers;  // by seed
     std::optional<metadata::Founding> plan;

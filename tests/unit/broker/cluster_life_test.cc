@@ -240,6 +240,24 @@ class ConcurrentInitTest : public MovedNodeTest {
   }
 };
 
+TEST_F(ConcurrentInitTest, WithIfNeededTheLoserIsToldToRetryUntilItHasJoined) {
+  StartAs(4);
+  for (const bool if_needed : {true, false}) {
+    v1::InitClusterRequest request;
+    request.set_if_needed(if_needed);
+    Status status;
+    life_->InitCluster(request, [&status](const Result<v1::InitClusterResponse>& response) { status = response.status(); });
+    for (const uint64_t seed : {1, 2, 3}) {
+      internal::v1::HandshakeResponse hello;
+      *hello.mutable_callee() = IdentityOf(NodeCalled(seed));
+      hello.mutable_callee()->set_cluster_id(std::string(16, 'c'));
+      Answer(hello.SerializeAsString());
+    }
+    EXPECT_EQ(status.reason() == Reason::kNoLeader, if_needed) << status;
+    EXPECT_EQ(RefusalOf(status), if_needed ? Refusal::kNone : Refusal::kAlreadyInitialized);
+  }
+}
+
 TEST_F(ConcurrentInitTest, AmongSeedsTheSmallerClusterIdWins) {
   StartAs(2);
   EXPECT_TRUE(Promises(20, {1, 2, 3}));
