@@ -100,7 +100,7 @@ void CopyDisplay::Show(const copy::BackupProgress& progress) {
 int FailCopy(Session& session, const client::Error& error) {
   const int code = session.Fail(error);
   const bool cut_short = error.reason() == "STORE_FAILED" && session.interrupted();
-  return cut_short || error.reason() == "INTERRUPTED" ? kExitInterrupted : code;
+  return cut_short ? kExitInterrupted : code;
 }
 
 }  // namespace flotilla::cli

@@ -45,7 +45,7 @@ class CopyDisplay {
   MonotonicTime shown_ = started_;
 };
 
-// Session::Fail, with the exit code of an interrupt for INTERRUPTED.
+// Session::Fail, with the exit code of an interrupt if that has cut a request to the object store short.
 int FailCopy(Session& session, const client::Error& error);
 
 }  // namespace flotilla::cli

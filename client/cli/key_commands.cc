@@ -1,6 +1,7 @@
 // `get` and `scan`: read a compacted topic by key.
 
 #include <memory>
+#include <utility>
 
 #include "client/cli/commands.h"
 #include "client/cli/exit_codes.h"
@@ -49,6 +50,13 @@ client::Error CheckStoredPartition(const KeyOptions& options, const v1::StoredRe
                        "--partition needs feature level 6; upgrade the brokers, or leave it out");
 }
 
+// Says once why the read is retried.
+client::CallOptions ReportingRetries(Session& session) {
+  return {.on_retry = [&session, said = false](const client::Error& why) mutable {
+    if (!std::exchange(said, true) && !session.json()) session.Say("waiting: " + std::string(why.message()));
+  }};
+}
+
 int GetKey(Session& session, const KeyOptions& options) {
   const auto format = RecordFormat::Parse(options.format);
   if (!format.ok()) return session.Fail(format.error());
@@ -58,9 +66,9 @@ int GetKey(Session& session, const KeyOptions& options) {
   request.set_stale_ok(options.stale_ok);
   if (options.partition) request.set_partition(*options.partition);
   v1::LookupResponse response;
-  const client::Error failure =
-      client::CallForResult(session.client(), "/flotilla.v1.ConsumeService/Lookup", client::CallEffect::kReads, request, &response);
-  if (!failure.ok()) return session.Fail(failure);
+  const client::Error failure = client::CallForResult(session.client(), "/flotilla.v1.ConsumeService/Lookup", client::CallEffect::kReads,
+                                                      request, &response, session.Interruptible(ReportingRetries(session)));
+  if (!failure.ok()) return session.interrupted() ? kExitInterrupted : session.Fail(failure);
   const v1::LookupResult& result = response.results(0);
   if (!result.has_record()) {
     return session.Fail(client::Error(client::ErrorCode::kNotFound, "KEY_NOT_FOUND", client::Retry::kNever,
@@ -85,7 +93,7 @@ int ScanKeys(Session& session, const KeyOptions& options) {
   while (left > 0 && !session.ShouldEnd()) {
     request.set_page_size(static_cast<int32_t>(std::min<uint64_t>(left, kScanPage)));
     v1::ScanResponse response;
-    if (client::Error error = session.Call(request, &response); !error.ok()) return session.Fail(error);
+    if (client::Error error = session.Call(request, &response, ReportingRetries(session)); !error.ok()) return session.Fail(error);
     for (const v1::StoredRecord& record : response.records()) {
       if (const client::Error error = CheckStoredPartition(options, record); !error.ok()) return session.Fail(error);
       PrintStored(session, options, *format, record);

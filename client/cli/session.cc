@@ -40,6 +40,7 @@ int ExitCodeOf(const client::Error& error) {
     return kExitCannotConnect;
   }
   if (error.reason() == client::reasons::kNotInitialized) return kExitPrecondition;
+  if (error.reason() == "INTERRUPTED") return kExitInterrupted;
   switch (error.code()) {
     case ErrorCode::kInvalidArgument: return kExitUsage;
     case ErrorCode::kNotFound: return kExitNotFound;
@@ -226,9 +227,20 @@ client::Client& Session::client() {
   return *client_;
 }
 
+client::CallOptions Session::Interruptible(client::CallOptions of_call) const {
+  if (interrupted()) return of_call;
+  // The delay lets a healthy cluster respond, so that the user learns the outcome.
+  of_call.should_cancel = [this, cancel_at = MonotonicTime::max()]() mutable {
+    const MonotonicTime now = SystemClock().Now();
+    if (interrupted()) cancel_at = std::min(cancel_at, now + std::chrono::seconds(1));
+    return now >= cancel_at;
+  };
+  return of_call;
+}
+
 client::Error Session::Call(const google::protobuf::Message& request, google::protobuf::Message* response,
                             const client::CallOptions& options_of_call) {
-  return client().Call(request, response, options_of_call);
+  return client().Call(request, response, Interruptible(options_of_call));
 }
 
 }  // namespace flotilla::cli

@@ -132,6 +132,8 @@ class Session {
   client::ClientOptions anonymous_options() const { return {.brokers = options.brokers, .call_timeout = timeout(), .tls = options.tls}; }
   client::Client& client();
   Duration timeout() const;
+  // Makes a call end a second after an interrupt. A call that begins after the interrupt is cleanup, and keeps its timeout.
+  client::CallOptions Interruptible(client::CallOptions of_call) const;
   client::Error Call(const google::protobuf::Message& request, google::protobuf::Message* response,
                      const client::CallOptions& options = {});
 

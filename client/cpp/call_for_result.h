@@ -16,12 +16,13 @@ enum class CallEffect : uint8_t { kReads, kWrites };
 
 template <typename Response>
 Error CallForResult(Client& client, const std::string& method, CallEffect effect, const google::protobuf::MessageLite& request,
-                    Response* response) {
+                    Response* response, CallOptions options = {}) {
   const MonotonicTime deadline = client.clock().Now() + client.options().call_timeout;
   Error unclear;
   Error previous;
   while (true) {
-    Error error = client.Call(method, request, response, {.timeout = deadline - client.clock().Now()});
+    options.timeout = deadline - client.clock().Now();
+    Error error = client.Call(method, request, response, options);
     if (error.ok() && response->results_size() != 1) {
       return Error(ErrorCode::kInternal, reasons::kCorruptMessage, Retry::kIfIdempotent, "the response to " + method + " has no result");
     }
@@ -34,6 +35,8 @@ Error CallForResult(Client& client, const std::string& method, CallEffect effect
     const Duration pause = std::max(kResultRetryPause, error.retry_after());
     // A later attempt that surely failed does not undo an earlier one that may have been applied.
     if (!of_result || client.clock().Now() + pause >= deadline) return unclear.ok() ? error : unclear;
+    if (options.should_cancel && options.should_cancel()) return unclear.ok() ? error : unclear;
+    if (options.on_retry) options.on_retry(error);
     previous = error;
     std::this_thread::sleep_for(pause);
   }

@@ -301,12 +301,15 @@ Error Client::Call(const std::string& method, const google::protobuf::MessageLit
     if (left <= Duration::zero()) return WithWhatWasSaid(last, said);
     const std::string address = *untried;
     const Duration attempt = options.idempotent && options.address.empty() ? std::min(left, options_.attempt_timeout) : left;
-    Result<std::string> answer = ConnectionTo(address)->Call(method, bytes, attempt);
+    Result<std::string> answer = ConnectionTo(address)->Call(method, bytes, attempt, {}, options.should_cancel);
     if (answer.ok()) {
       view_.Reached(address);
       if (response->ParseFromString(*answer)) return {};
       return Error(ErrorCode::kInternal, reasons::kCorruptMessage, Retry::kIfIdempotent,
                    address + ": the answer to " + method + " does not decode; is that a Flotilla broker?");
+    }
+    if (options.should_cancel && options.should_cancel()) {
+      return Error(ErrorCode::kCancelled, "INTERRUPTED", Retry::kIfIdempotent, "interrupted; a request in flight may still be applied");
     }
     last = answer.error();
     if (!options.address.empty() || !WorthAnotherAttempt(last, options.idempotent)) return WithWhatWasSaid(last, said);

@@ -74,6 +74,8 @@ struct CallOptions {
   std::string address = {};
   // Told why before each pause between attempts. On the caller's thread.
   std::function<void(const Error& error)> on_retry = {};
+  // Polled on the caller's thread while the call waits. Once it returns true, the call ends with INTERRUPTED.
+  std::function<bool()> should_cancel = {};
 };
 
 // Whether a retry may succeed, on another broker or a little later.

@@ -384,7 +384,9 @@ Connection::Connection(std::string address, const ConnectionOptions& options, st
 
 Connection::~Connection() { channel_->open.CancelAndWait(); }
 
-Result<std::string> Connection::Call(const std::string& method, const std::string& request, Duration timeout, const Metadata& metadata) {
+Result<std::string> Connection::Call(const std::string& method, const std::string& request, Duration timeout, const Metadata& metadata,
+                                     const std::function<bool()>& should_cancel) {
+  constexpr auto kCancelCheckInterval = std::chrono::milliseconds(100);
   grpc::ClientContext context;
   context.set_deadline(std::chrono::system_clock::now() + std::chrono::duration_cast<std::chrono::system_clock::duration>(timeout));
   for (const auto& [key, value] : metadata) context.AddMetadata(key, value);
@@ -406,6 +408,11 @@ Result<std::string> Connection::Call(const std::string& method, const std::strin
   });
   {
     std::unique_lock lock(mutex);
+    while (should_cancel && !answered.wait_for(lock, kCancelCheckInterval, [&] { return done; })) {
+      lock.unlock();  // the callback may run on this thread
+      if (should_cancel()) context.TryCancel();
+      lock.lock();
+    }
     answered.wait(lock, [&] { return done; });
   }
   channel_->calls.Remove(context);

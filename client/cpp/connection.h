@@ -93,8 +93,9 @@ class Connection {
   const std::string& address() const { return address_; }
 
   // Waits. `method` as "/flotilla.v1.AdminService/CreateTopic". DEADLINE_EXCEEDED, UNREACHABLE, CONNECTION_LOST, or what the
-  // broker says.
-  Result<std::string> Call(const std::string& method, const std::string& request, Duration timeout, const Metadata& metadata = {});
+  // broker says. The call fails soon after `should_cancel` returns true.
+  Result<std::string> Call(const std::string& method, const std::string& request, Duration timeout, const Metadata& metadata = {},
+                           const std::function<bool()>& should_cancel = {});
 
   // The same without waiting. The pieces of `request` make one message. A gRPC thread calls `done` once; it must not block.
   std::shared_ptr<PendingCall> StartCall(const std::string& method, const std::vector<Bytes>& request, Duration timeout,

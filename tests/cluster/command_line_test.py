@@ -1,11 +1,16 @@
-"""What the CLI says before it deletes records, which topic it deletes, and what it prints when there is nothing to show."""
+"""What the CLI says before it deletes records, which topic it deletes, and what it does when there is no result or no response."""
 import collections
+import concurrent.futures
 import json
 import pathlib
 import pty
+import signal
 import subprocess
 import tempfile
+import threading
 import unittest
+
+import grpc
 
 import clocks
 from calls import TIMEOUT_S, failing
@@ -265,6 +270,33 @@ class LeaderlessTest(CommandLineScene):
         for command in ("group reset readers --to start", f"consume {self.topic} --until-end", f"consume {self.topic} -g late --until-end"):
             wait_until(f"{command} names the partition", lambda: f"no leader for {self.topic}/0" in output_of(f"{command} --timeout 1s"))
         wait_until("health names the system topic", lambda: "topic system/coordinators," in output_of("cluster health"))
+
+
+class SilentBroker(grpc.GenericRpcHandler):
+    def __init__(self):
+        self.called, self.closing = threading.Event(), threading.Event()
+
+    def service(self, _details):
+        self.called.set()
+        return grpc.unary_unary_rpc_method_handler(lambda *_: self.closing.wait() and b"")
+
+
+class InterruptTest(unittest.TestCase):
+    def test_one_signal_ends_a_command_that_gets_no_response(self):
+        for command in ("get t k", "scan t", "topic list", "topic create t", "kv get /k", "group describe g", "cluster init"):
+            with self.subTest(command):
+                broker = SilentBroker()
+                server = grpc.server(concurrent.futures.ThreadPoolExecutor(4), handlers=[broker])
+                port = server.add_insecure_port("127.0.0.1:0")
+                server.start()
+                self.addCleanup(server.stop, None)
+                self.addCleanup(broker.closing.set)
+                process = subprocess.Popen([cli(), "-b", f"127.0.0.1:{port}", "--timeout", "1h", *command.split()])
+                self.addCleanup(process.wait)
+                self.addCleanup(process.kill)
+                self.assertTrue(broker.called.wait(TIMEOUT_S))
+                process.send_signal(signal.SIGTERM)
+                self.assertEqual(process.wait(TIMEOUT_S), 130)
 
 
 @long_scene

@@ -202,7 +202,7 @@ class FullDiskTest(ClusterTest):
         get = [cli(), "-b", self.cluster.addresses(), "get", self.topic, "0", "--timeout"]
         with subprocess.Popen([*get, "60s"], stdout=subprocess.PIPE) as retrying:
             for timeout in ("4s", "1900ms"):  # a node waits 2 s for the index, unless the deadline is sooner
-                self.assertIn(b"not indexed yet", subprocess.run([*get, timeout], capture_output=True, check=False).stderr)
+                self.assertIn(b"[NOT_CAUGHT_UP]", subprocess.run([*get, timeout], capture_output=True, check=False).stderr)
             for disk in self.disks:
                 disk.empty()
             self.assertEqual(retrying.stdout.read(), b"first\n")
