@@ -26,7 +26,8 @@ JVM_OPTIONS = "-Xmx768m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Dlog4j2.level=
 
 def download_jars(profile, folder, *more_options):
     options = ["--batch-mode", "--quiet", "--file", HERE / "pom.xml", "--activate-profiles", profile, *more_options]
-    subprocess.run(["mvn", *options, "dependency:copy-dependencies", "-DincludeScope=runtime", f"-DoutputDirectory={folder}"], check=True)
+    subprocess.run(["mvn", *options, "dependency:copy-dependencies", "-DincludeScope=runtime", f"-DoutputDirectory={folder}"], check=True,
+                   stdout=sys.stderr)  # even a quiet Maven prints color codes, which would precede a benchmark's table
 
 
 def free_address():
