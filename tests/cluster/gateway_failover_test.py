@@ -114,7 +114,7 @@ class LeaderlessPartitionTest(GatewayScene):
 
     def test_the_isr_shrinks_while_a_node_is_dead(self):
         self.create_topic(replication_factor=3)
-        self.assertEqual(self.kafka_partition(), (0, 1, [1, 1, 1], [1, 1, 1]))
+        wait_until("all replicas are in sync", lambda: self.kafka_partition() == (0, 1, [1, 1, 1], [1, 1, 1]))
         self.nodes[2].kill()
         wait_until("the ISR has two entries", lambda: self.kafka_partition() == (0, 1, [1, 1, 1], [1, 1]))
         self.cluster.heal()

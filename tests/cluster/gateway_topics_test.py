@@ -7,7 +7,7 @@ from flotilla.v1.cluster_pb2 import GetMetadataRequest
 
 from gateway_scene import GatewayScene, SecuredGatewayScene
 from kafka_wire import NO_TAGS, Api, array, compact_array, compact_string, int8, int16, int32, string
-from nodes import PATIENCE_S
+from nodes import PATIENCE_S, wait_until
 from scene import long_scene, main
 
 UNKNOWN_TOPIC, INVALID_TOPIC, TOPIC_EXISTS, INVALID_PARTITIONS, INVALID_REPLICATION_FACTOR = 3, 17, 36, 37, 38
@@ -115,8 +115,13 @@ class GatewayTopicsTest(GatewayScene):
         self.assertEqual(self.create(replication_factor=2), 0)
         self.assertEqual(self.native_topic().replication_factor, 3)
         self.assertEqual(self.described()["min.insync.replicas"].value, "2")
-        partition = self.producer().list_topics(self.topic, PATIENCE_S).topics[self.topic].partitions[0]
-        self.assertEqual((partition.replicas, partition.isrs), ([partition.leader] * 3, [partition.leader] * 3))
+        producer = self.producer()
+
+        def has_three_in_sync():
+            partition = producer.list_topics(self.topic, PATIENCE_S).topics[self.topic].partitions[0]
+            return partition.replicas == partition.isrs == [partition.leader] * 3
+
+        wait_until("three replicas are in sync", has_three_in_sync)
 
     def test_a_refused_or_validated_topic_is_not_created(self):
         self.assertEqual(self.create(replication_factor=5), INVALID_REPLICATION_FACTOR)
