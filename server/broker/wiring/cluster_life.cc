@@ -275,21 +275,29 @@ void ClusterLife::Plan() {
     if (founder.uuid != options_.description.uuid) birth_->unasked.push_back(founder.peer_address);
   }
   // Two nodes that are no seeds cannot preempt each other. The first seed decides, so that they do not each hold some of the promises.
+  if (!among_seeds && !birth_->unasked.empty()) birth_->first_seed = birth_->unasked.front();
   TellFounders(among_seeds ? birth_->unasked.size() : 1);
 }
 
 void ClusterLife::TellFounders(size_t count) {
-  if (birth_->unasked.empty()) return AnswerBirth();
+  if (birth_->unasked.empty()) return birth_->first_seed.empty() ? AnswerBirth() : CommitAtFirstSeed();
   internal::v1::BootstrapRequest plan = EncodePlan(*birth_->plan, options_.cluster_name);
   plan.set_validate_only(true);
   const auto end = birth_->unasked.begin() + static_cast<ptrdiff_t>(count);
   const std::vector<std::string> addresses(birth_->unasked.begin(), end);
   birth_->unasked.erase(birth_->unasked.begin(), end);
   birth_->waiting = count;
-  for (const std::string& address : addresses) {
-    around_.network.Call(address, kBootstrap, plan.SerializeAsString(), limits::kPeerCallTimeout,
-                         [this, address](const Result<std::string>& answer) { OnTold(address, answer); });
-  }
+  for (const std::string& address : addresses) SendPlan(address, plan);
+}
+
+void ClusterLife::CommitAtFirstSeed() {
+  birth_->waiting = 1;
+  SendPlan(std::exchange(birth_->first_seed, {}), EncodePlan(*birth_->plan, options_.cluster_name));
+}
+
+void ClusterLife::SendPlan(const std::string& address, const internal::v1::BootstrapRequest& plan) {
+  around_.network.Call(address, kBootstrap, plan.SerializeAsString(), limits::kPeerCallTimeout,
+                       [this, address](const Result<std::string>& answer) { OnTold(address, answer); });
 }
 
 void ClusterLife::OnTold(const std::string& address, const Result<std::string>& answer) {

@@ -75,6 +75,7 @@ class ClusterLife {
     std::map<std::string, Result<internal::v1::NodeIdentity>> answers;  // by seed
     std::optional<metadata::Founding> plan;
     std::vector<std::string> unasked;  // the founders whose promise has not been requested yet
+    std::string first_seed;            // if this node is no seed: the one that has yet to persist the plan
     size_t waiting = 0;
     // Seeds that could not be reached are asked again until then: they may have been started a moment ago.
     MonotonicTime patience{};
@@ -88,6 +89,10 @@ class ClusterLife {
   void Plan();
   // Asks the next `count` of the other founders for their promise.
   void TellFounders(size_t count);
+  // An init consults only the seeds. So one of them persists the plan first, or a later init could create another cluster without
+  // this node.
+  void CommitAtFirstSeed();
+  void SendPlan(const std::string& address, const internal::v1::BootstrapRequest& plan);
   void OnTold(const std::string& address, const Result<std::string>& answer);
   void EndBirth(Status status);
   void AnswerBirth();

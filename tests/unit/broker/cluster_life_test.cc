@@ -285,10 +285,19 @@ TEST_F(ConcurrentInitTest, ANodeThatIsNoSeedNeedsTheFirstSeedsPromiseBeforeItAsk
   InitAndAnswerHandshakes();
   Answer(std::string());
   ASSERT_THAT(Calls(), ElementsAre("Bootstrap at n2:9651", "Bootstrap at n3:9651"));
-  Answer(std::string());
-  EXPECT_FALSE(member_);
-  Answer(std::string());
-  EXPECT_TRUE(member_);
+}
+
+TEST_F(ConcurrentInitTest, ANodeThatIsNoSeedPersistsItsPlanOnlyAfterASeedHas) {
+  StartAs(4);
+  for (const bool persisted : {false, true}) {
+    InitAndAnswerHandshakes();
+    for (int promise = 0; promise < 3; ++promise) Answer(std::string());
+    ASSERT_THAT(Calls(), ElementsAre("Bootstrap at n1:9651"));
+    EXPECT_FALSE(file_.state.has_founding());
+    Answer(persisted ? Result<std::string>(std::string()) : Status(Reason::kOutcomeUnknown, "timeout"));
+    EXPECT_EQ(file_.state.has_founding(), persisted);
+    EXPECT_EQ(member_, persisted);
+  }
 }
 
 }  // namespace
