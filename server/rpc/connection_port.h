@@ -20,6 +20,7 @@ std::string PeerAt(const sockaddr_storage& address);
 struct ConnectionReads {
   std::string peer;
   uint64_t bytes = 0;  // that this process has read from it (server/rpc/socket_reads.h)
+  uint64_t connection_id = 0;
 };
 
 // Any thread.
@@ -31,8 +32,9 @@ class ConnectionPort {
   virtual void BreakOff(const std::string& peer, std::string_view why) = 0;
   // It has made a call, so its handshake is done.
   virtual void Established(const std::string& /*peer*/) {}
-  // True also for a while after it was closed.
-  virtual bool IsOpen(const std::string& peer) const = 0;
+  // Tells apart connections that reuse a source port. 0: there is none; a closed one keeps its id for a while.
+  virtual uint64_t ConnectionId(const std::string& peer) const = 0;
+  bool IsOpen(const std::string& peer) const { return ConnectionId(peer) != 0; }
   // Nothing: it is gone.
   virtual std::optional<SocketTraffic> Traffic(const std::string& peer) const = 0;
   // Of all that are open, in any order.

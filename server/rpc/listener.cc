@@ -109,7 +109,7 @@ class Listener::Loop {
     const MutexLock lock(mutex_);
     handshakes_.End(peer);
   }
-  bool IsOpen(const std::string& peer) const;
+  uint64_t ConnectionId(const std::string& peer) const;
   std::optional<SocketTraffic> Traffic(const std::string& peer) const;
   std::vector<ConnectionReads> Reads() const;
   int port() const { return port_; }
@@ -246,9 +246,10 @@ void Listener::Loop::BreakOff(const std::string& peer, std::string_view why) {
                            << "\"";
 }
 
-bool Listener::Loop::IsOpen(const std::string& peer) const {
+uint64_t Listener::Loop::ConnectionId(const std::string& peer) const {
   const MutexLock lock(mutex_);
-  return by_peer_.contains(peer);
+  const auto found = by_peer_.find(peer);
+  return found == by_peer_.end() ? 0 : found->second.second;
 }
 
 std::optional<SocketTraffic> Listener::Loop::Traffic(const std::string& peer) const {
@@ -267,7 +268,7 @@ std::vector<ConnectionReads> Listener::Loop::Reads() const {
   for (auto& [peer, socket] : sockets) {
     // Its number may stand for something else by now, which reads as well.
     const auto& [fd, identity] = socket;
-    if (IdentityOf(fd) == identity) reads.push_back({.peer = std::move(peer), .bytes = BytesRead(fd)});
+    if (IdentityOf(fd) == identity) reads.push_back({.peer = std::move(peer), .bytes = BytesRead(fd), .connection_id = identity});
   }
   return reads;
 }
@@ -468,7 +469,7 @@ void Listener::Start(std::function<void(int)> take, std::function<void(int)> tak
 void Listener::Stop() { loop_->Stop(); }
 void Listener::BreakOff(const std::string& peer, std::string_view why) { loop_->BreakOff(peer, why); }
 void Listener::Established(const std::string& peer) { loop_->Established(peer); }
-bool Listener::IsOpen(const std::string& peer) const { return loop_->IsOpen(peer); }
+uint64_t Listener::ConnectionId(const std::string& peer) const { return loop_->ConnectionId(peer); }
 std::optional<SocketTraffic> Listener::Traffic(const std::string& peer) const { return loop_->Traffic(peer); }
 std::vector<ConnectionReads> Listener::Reads() const { return loop_->Reads(); }
 ConnectionCounters Listener::counters() const { return loop_->counters(); }

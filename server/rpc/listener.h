@@ -79,7 +79,7 @@ class Listener final : public ConnectionPort {
   // ConnectionPort
   void BreakOff(const std::string& peer, std::string_view why) override;
   void Established(const std::string& peer) override;
-  bool IsOpen(const std::string& peer) const override;
+  uint64_t ConnectionId(const std::string& peer) const override;
   std::optional<SocketTraffic> Traffic(const std::string& peer) const override;
   std::vector<ConnectionReads> Reads() const override;
 

@@ -1,6 +1,7 @@
 #include "server/rpc/guard/connections.h"
 
 #include <algorithm>
+#include <utility>
 #include <vector>
 
 namespace flotilla::rpc {
@@ -15,8 +16,10 @@ Connections::Row& Connections::Enter(const std::string& peer) {
   Row* row = nullptr;
   {
     const MutexLock lock(mutex_);
+    const uint64_t id = port_ == nullptr ? 0 : port_->ConnectionId(peer);
     std::unique_ptr<Row>& place = rows_[peer];
-    if (place == nullptr) place = std::make_unique<Row>(peer);
+    if (place != nullptr && id != 0 && id != place->connection_id) replaced_.push_back(std::exchange(place, nullptr));
+    if (place == nullptr) place = std::make_unique<Row>(peer, id);
     row = place.get();
     row->calls_.fetch_add(1, std::memory_order_relaxed);
   }
@@ -56,7 +59,8 @@ std::unordered_map<std::string, Connections::Counts> Connections::TakeCounts() {
   std::unordered_map<std::string, Counts> counts;
   counts.reserve(rows_.size());
   for (const auto& [peer, row] : rows_) {
-    counts.emplace(peer, Counts{.totals = row->Totals(),
+    counts.emplace(peer, Counts{.connection_id = row->connection_id,
+                                .totals = row->Totals(),
                                 .receiving = row->receiving_.load(std::memory_order_relaxed),
                                 .broken_off_calls = row->broken_off_calls_.exchange(0, std::memory_order_relaxed),
                                 .none_receiving = row->none_receiving_.exchange(false, std::memory_order_relaxed),
@@ -67,7 +71,7 @@ std::unordered_map<std::string, Connections::Counts> Connections::TakeCounts() {
 
 size_t Connections::count() const {
   const MutexLock lock(mutex_);
-  return rows_.size();
+  return rows_.size() + replaced_.size();
 }
 
 void Connections::Look() {
@@ -80,6 +84,7 @@ void Connections::ForgetThoseGone() {
   std::vector<std::string> gone;
   {
     const MutexLock lock(mutex_);
+    std::erase_if(replaced_, [&](const std::unique_ptr<Row>& row) { return is_idle(*row); });
     for (const auto& [peer, row] : rows_) {
       if (is_idle(*row)) gone.push_back(peer);
     }
@@ -94,7 +99,7 @@ void Connections::ForgetThoseGone() {
 
 std::optional<MonotonicTime> Connections::UnfinishedSince(Row& row, MonotonicTime now) {
   Unfinished::Totals totals = row.Totals();
-  const std::optional<SocketTraffic> traffic = port_ == nullptr ? std::nullopt : port_->Traffic(row.peer);
+  const std::optional<SocketTraffic> traffic = IsCurrent(row) ? port_->Traffic(row.peer) : std::nullopt;
   if (!traffic) return std::nullopt;
   totals.received = traffic->received;
   totals.acknowledged = traffic->acknowledged;

@@ -15,6 +15,7 @@
 #include <optional>
 #include <string>
 #include <unordered_map>
+#include <vector>
 
 #include "server/rpc/connection_port.h"
 #include "server/rpc/guard/unfinished.h"
@@ -37,9 +38,10 @@ class Connections {
  public:
   class Row {
    public:
-    explicit Row(std::string other_side) : peer(std::move(other_side)) {}
+    Row(std::string other_side, uint64_t id) : peer(std::move(other_side)), connection_id(id) {}
 
     const std::string peer;
+    const uint64_t connection_id;
     // A stream is not read from (for a while): what lies there unread is not the client's doing.
     std::atomic<size_t> unread{0};
 
@@ -86,6 +88,7 @@ class Connections {
 
   // What IncompleteRequests has to know of a connection.
   struct Counts {
+    uint64_t connection_id = 0;
     Unfinished::Totals totals;  // without what the kernel counts
     uint64_t receiving = 0;
     // Since the last time that it was asked.
@@ -105,8 +108,10 @@ class Connections {
  private:
   static constexpr char kFlood[] = "it only begins and resets calls";
 
+  // False once another connection has its address.
+  bool IsCurrent(const Row& row) const { return port_ != nullptr && port_->ConnectionId(row.peer) == row.connection_id; }
   void BreakOff(const Row& row) {
-    if (port_ != nullptr) port_->BreakOff(row.peer, kFlood);
+    if (IsCurrent(row)) port_->BreakOff(row.peer, kFlood);
   }
   void ForgetThoseGone();
 
@@ -118,6 +123,8 @@ class Connections {
 
   mutable Mutex mutex_;
   std::unordered_map<std::string, std::unique_ptr<Row>> rows_ FLOTILLA_GUARDED_BY(mutex_);  // by peer
+  // Of closed connections whose address was reused, until their last call has left.
+  std::vector<std::unique_ptr<Row>> replaced_ FLOTILLA_GUARDED_BY(mutex_);
 };
 
 }  // namespace flotilla::rpc

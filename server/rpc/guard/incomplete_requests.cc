@@ -63,10 +63,12 @@ uint64_t IncompleteRequests::Estimate(MonotonicTime now) {
   const std::unordered_map<std::string, Connections::Counts> all_counts = connections_.TakeCounts();
   for (const ConnectionReads& reads : port_->Reads()) {
     Connection& connection = by_peer_[reads.peer];
+    if (connection.id != reads.connection_id) connection = {.id = reads.connection_id, .unfinished = {}};
     connection.look = look;
     Unfinished& unfinished = connection.unfinished;
     const auto found = all_counts.find(reads.peer);
-    const Connections::Counts counts = found == all_counts.end() ? Connections::Counts{} : found->second;  // no call of it was handed over
+    const bool has_had_calls = found != all_counts.end() && found->second.connection_id == connection.id;
+    const Connections::Counts counts = has_had_calls ? found->second : Connections::Counts{};
     connection.unread = counts.unread;
     Unfinished::Totals totals = counts.totals;
     totals.received = reads.bytes;

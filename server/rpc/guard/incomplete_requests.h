@@ -46,6 +46,7 @@ class IncompleteRequests final : public ReadListener {
 
  private:
   struct Connection {
+    uint64_t id = 0;
     Unfinished unfinished;
     uint64_t look = 0;    // that found it
     bool unread = false;  // what lies there may be our doing

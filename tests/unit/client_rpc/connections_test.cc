@@ -102,6 +102,27 @@ TEST_F(ConnectionsTest, ARowLivesAsLongAsItsConnectionAndItsCalls) {
   EXPECT_EQ(connections_.count(), 1U);
 }
 
+TEST_F(ConnectionsTest, AConnectionThatReusesASourcePortInheritsNothing) {
+  port_.Connect("a");
+  BeginAndReset("a", 5);
+  Connections::Row& old_call = connections_.Enter("a");
+
+  port_.Connect("a");
+  Connections::Row& call = connections_.Enter("a");
+  EXPECT_THAT(port_.established, ElementsAre("a", "a"));
+  port_.traffic["a"].received = 7 * kMiB;
+  EXPECT_TRUE(connections_.UnfinishedSince(call, MonotonicTime(seconds(1))));
+  connections_.NoRequest(old_call, /*late=*/false);
+  BeginAndReset("a", 5);
+  EXPECT_THAT(port_.broken_off, IsEmpty());
+
+  for (int i = 0; i < 10; ++i) connections_.Look();
+  EXPECT_EQ(connections_.count(), 2U);
+  Connections::Leave(old_call);
+  for (int i = 0; i < 10; ++i) connections_.Look();
+  EXPECT_EQ(connections_.count(), 1U);
+}
+
 class UnfinishedTest : public ConnectionsTest {
  protected:
   std::optional<MonotonicTime> Look(Duration after) {

@@ -18,19 +18,27 @@ class FakePort final : public ConnectionPort {
     broken_off.push_back(peer);
     traffic.erase(peer);
   }
-  bool IsOpen(const std::string& peer) const override { return open.contains(peer); }
+  void Established(const std::string& peer) override { established.push_back(peer); }
+  uint64_t ConnectionId(const std::string& peer) const override { return open.count(peer); }
   std::optional<SocketTraffic> Traffic(const std::string& peer) const override {
     const auto found = traffic.find(peer);
     return found == traffic.end() ? std::nullopt : std::optional(found->second);
   }
   std::vector<ConnectionReads> Reads() const override {
     std::vector<ConnectionReads> reads;
-    for (const auto& [peer, its] : traffic) reads.push_back({.peer = peer, .bytes = its.received});
+    for (const auto& [peer, its] : traffic) reads.push_back({.peer = peer, .bytes = its.received, .connection_id = ConnectionId(peer)});
     return reads;
   }
 
+  // Replaces the connection from that address, if there is one.
+  void Connect(const std::string& peer) {
+    open.insert(peer);
+    traffic[peer] = {};
+  }
+
   std::vector<std::string> broken_off;
-  std::set<std::string> open;
+  std::vector<std::string> established;
+  std::multiset<std::string> open;  // an address is there once for each connection that it has had
   std::map<std::string, SocketTraffic> traffic;
 };
 

@@ -67,6 +67,22 @@ TEST_F(IncompleteRequestsTest, TheLargestIsBrokenOffAndNobodyElse) {
   EXPECT_THAT(port_.broken_off, ElementsAre("larger"));
 }
 
+TEST_F(IncompleteRequestsTest, AConnectionThatReusesASourcePortIsCountedFromZero) {
+  port_.Connect("a");
+  Connections::Row& old_call = BeginCall("a");
+  Read("a", 50 * kMiB);
+  End(old_call, /*whole=*/false);
+
+  port_.Connect("a");
+  Read("a", 40 * kMiB);  // before its first call is delivered
+  BeginCall("a");
+  Read("a", 59 * kMiB);
+  EXPECT_THAT(port_.broken_off, IsEmpty());
+  Read("a", 2 * kMiB);
+  incomplete_.Look();
+  EXPECT_THAT(port_.broken_off, ElementsAre("a"));
+}
+
 TEST_F(IncompleteRequestsTest, AsManyAsItTakesToHaveRoomAgain) {
   for (int i = 0; i < 20; ++i) {
     const std::string peer = "peer" + std::to_string(10 + i);
