@@ -128,7 +128,11 @@ class AvroGenerator:
 
     def _rename(self, node):
         aliases = [[], [node["name"]], [f"{node['namespace']}.{node['name']}"], [f"other.{node['name']}"]]
-        node.update(aliases=self.rng.choice(aliases), namespace=self.rng.choice([node["namespace"], *NAMESPACES]),
+        namespace = self.rng.choice([node["namespace"], *NAMESPACES])
+        # A recursive record keeps a namespace. Without one Avro 1.11 resolves the reference to it, as we do, and 1.12 may not.
+        if not namespace and any(inner is node for field in node.get("fields", []) for inner in nodes_of(field["type"], set())):
+            namespace = node["namespace"]
+        node.update(aliases=self.rng.choice(aliases), namespace=namespace,
                     name=self.rng.choice([node["name"], self._name("Renamed"), self._name("Renamed")]))
 
     def _mutate_fields(self, fields):

@@ -68,6 +68,13 @@ TEST(AvroTest, AnInvalidDefaultIsAFlawButStillDecodes) {
   EXPECT_EQ(Decoded(schema, "\x02"), R"({"f":1})");
 }
 
+// Avro 1.11 for Java writes such schemas.
+TEST(AvroTest, ATypeInANamespaceCanReferToAnEnclosingRecordThatHasNone) {
+  const SchemaPointer schema = Parsed(Format::kAvro, R"({"type":"record","name":"R","fields":[{"name":"f","type":
+      {"type":"record","name":"S","namespace":"shop","fields":[{"name":"g","type":["null","R"]}]}}]})");
+  EXPECT_EQ(RoundTrip(schema, R"({"f":{"g":{"f":{"g":null}}}})"), R"({"f":{"g":{"f":{"g":null}}}})");
+}
+
 TEST(AvroTest, LogicalTypesAreText) {
   const SchemaPointer schema = Parsed(Format::kAvro, AvroRecord(R"(
       {"name":"a","type":{"type":"bytes","logicalType":"decimal","precision":30,"scale":2}},
