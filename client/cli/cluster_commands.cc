@@ -17,18 +17,22 @@ namespace {
 
 constexpr Duration kHealthEvery = std::chrono::seconds(1);
 constexpr Duration kAskAgainEvery = std::chrono::milliseconds(200);
+constexpr const char* kNoAdministrator = "no administrator was made; flotilla user create NAME --admin --key makes one";
 
 // A cluster is often founded in the moment in which its nodes start: waits for those that do not answer yet.
-client::Error Found(Session& session, const v1::InitClusterRequest& request, v1::InitClusterResponse* response) {
+// `outcome_unknown`: an attempt that failed may have been applied.
+client::Error Found(Session& session, const v1::InitClusterRequest& request, v1::InitClusterResponse* response, bool* outcome_unknown) {
   const SystemClock clock;
   const MonotonicTime deadline = clock.Now() + session.timeout();
   std::string told;
   const auto tell = [&](const client::Error& why) {
+    *outcome_unknown |= why.retry() == client::Retry::kIfIdempotent;
     const std::string now(why.message().substr(0, why.message().find(":\n")));
     if (std::exchange(told, now) != now) session.Say("waiting: " + now);
   };
   while (true) {
     client::Error error = session.Call(request, response, {.on_retry = tell});
+    *outcome_unknown |= !error.ok() && error.retry() == client::Retry::kIfIdempotent;
     const bool not_there_yet = error.code() == client::ErrorCode::kUnavailable && error.retry() == client::Retry::kSafe;
     if (error.ok() || !not_there_yet || request.validate_only() || clock.Now() >= deadline) return error;
     tell(error);
@@ -41,15 +45,24 @@ client::Error Found(Session& session, const v1::InitClusterRequest& request, v1:
 std::string FirstAdministratorsKey(Session& session) {
   if (session.options.tls.ca_file.empty()) return "";
   const client::Result<std::string> key = MakeFirstAdministrator(session);
-  if (!key.ok()) session.Say("no administrator was made; flotilla user create NAME --admin --key makes one: " + key.error().ToString());
+  if (!key.ok()) session.Say(std::string(kNoAdministrator) + ": " + key.error().ToString());
   return key.ok() ? *key : "";
 }
 
 int Init(Session& session, const v1::InitClusterRequest& request, bool no_admin) {
   v1::InitClusterResponse response;
+  bool outcome_unknown = false;
   // Not through whatever broker answers: the nodes that are named become the cluster, and the first one speaks for them.
-  const client::Error error = Found(session, request, &response);
-  if (!error.ok()) return session.interrupted() ? kExitInterrupted : session.Fail(error);
+  const client::Error error = Found(session, request, &response, &outcome_unknown);
+  // A JSON error is printed without a warning before it.
+  if (outcome_unknown && !request.validate_only() && (error.ok() ? response.already_initialized() : !session.json())) {
+    session.Say("warning: an attempt has an unknown outcome, and may have initialized the cluster; check with flotilla cluster info");
+    if (!no_admin && !session.options.tls.ca_file.empty()) session.Say(kNoAdministrator);
+  }
+  if (!error.ok()) {
+    const int code = session.Fail(error);
+    return session.interrupted() ? kExitInterrupted : code;
+  }
   const std::string key = no_admin || request.validate_only() || response.already_initialized() ? "" : FirstAdministratorsKey(session);
   if (session.json() && key.empty()) return session.PrintJson(response), kExitOk;
   if (session.json()) {
@@ -57,7 +70,7 @@ int Init(Session& session, const v1::InitClusterRequest& request, bool no_admin)
     return kExitOk;
   }
   if (request.validate_only()) {
-    session.Say("all seeds answer, and none is in a cluster");
+    session.Say(response.already_initialized() ? "the cluster is already initialized" : "all seeds answer, and none is in a cluster");
   } else {
     session.Say(response.already_initialized() ? "the cluster was already initialized" : "the cluster is initialized");
     session.out() << response.cluster_id() << std::endl;

@@ -119,6 +119,26 @@ TEST_F(NodesCliTest, AFoundingSaysWhatItWaitsFor) {
   EXPECT_EQ(out, "c1\n");
 }
 
+TEST_F(NodesCliTest, InitWarnsIfItsOwnAttemptMayHaveCreatedTheExistingCluster) {
+  v1::InitClusterResponse existing;
+  existing.set_already_initialized(true);
+  broker.Script("InitCluster", MakeError(v1::ERROR_REASON_OUTCOME_UNKNOWN, 14, v1::RETRY_IF_IDEMPOTENT, "connection lost"), existing);
+  EXPECT_EQ(Run({"cluster", "init", "--if-needed"}), kExitOk) << err;
+  EXPECT_THAT(err, HasSubstr("may have initialized the cluster"));
+
+  broker.Script("InitCluster", existing);
+  EXPECT_EQ(Run({"cluster", "init", "--if-needed"}), kExitOk);
+  EXPECT_EQ(err, "the cluster was already initialized\n");
+}
+
+TEST_F(NodesCliTest, ADryRunOfInitReportsAnExistingCluster) {
+  v1::InitClusterResponse existing;
+  existing.set_already_initialized(true);
+  broker.Script("InitCluster", existing);
+  EXPECT_EQ(Run({"cluster", "init", "--if-needed", "--dry-run"}), kExitOk);
+  EXPECT_EQ(err, "the cluster is already initialized\n");
+}
+
 TEST_F(NodesCliTest, AnUpgradeIsForGoodAndSoIsAskedFor) {
   broker.Script("ListNodes", v1::ListNodesResponse());
   broker.Script("RaiseFeatureLevel", Level(1, 2));
