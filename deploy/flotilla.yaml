@@ -9,7 +9,7 @@
 
 # The identity and the data directory of this node.
 node:
-  # The name of this node, unique in the cluster. "" uses the host name. The cluster assigns the
+  # The name of this node, as listings show it. "" uses the host name. The cluster assigns the
   # numeric node id. (letters, digits, '.', '_' and '-', at most 249, or "")
   name: ""
   # The rack or availability zone of this node. The replicas of a partition are spread over racks.
