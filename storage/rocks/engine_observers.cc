@@ -78,6 +78,11 @@ void EngineListener::OnBackgroundError(rocksdb::BackgroundErrorReason reason, ro
                                                 "): " + status->ToString() + "; check the disk, then restart"));
 }
 
+// A failure is final. RocksDB's recovery from a full disk would go on writing, on a thread that races with closing the database.
+void EngineListener::OnErrorRecoveryBegin(rocksdb::BackgroundErrorReason /*reason*/, rocksdb::Status /*error*/, bool* auto_recovery) {
+  *auto_recovery = false;
+}
+
 void EngineListener::OnStallConditionsChanged(const rocksdb::WriteStallInfo& info) {
   LOG(WARNING) << "write stall family=" << info.cf_name << " now=" << NameOf(info.condition.cur)
                << " before=" << NameOf(info.condition.prev);

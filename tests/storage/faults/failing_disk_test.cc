@@ -162,6 +162,15 @@ TEST_P(FailingDiskTest, AFullDiskMetBySurpriseIsFinalAndLosesNothing) {
   }
 }
 
+TEST_P(FailingDiskTest, RocksDbDoesNotTryToRecoverFromAFullDisk) {
+  Make();
+  files_->SetFreeBytes(0);
+  ASSERT_THAT(Append(std::string(2 * limits::kMiB, 'x')), FailsWith(Reason::kStorageFailed));
+  std::this_thread::sleep_for(std::chrono::milliseconds(100));  // no event marks the absence of a recovery, which would start at once
+  EXPECT_EQ(store_->Counters().background_errors, 1U);
+  PowerCut();
+}
+
 TEST_P(FailingDiskTest, WhatWasReadBeforeAFailureIsReadAfterIt) {
   Make();
   ASSERT_THAT(Append("a"), IsOk());
