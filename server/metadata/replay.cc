@@ -222,7 +222,8 @@ Status ImageBuilder::Add(const record::TopicCreated& record) {
   if (!id || id->nil()) return DoesNotFit("topic \"" + record.name() + "\" has no id");
   if (image_.topics.Contains(*id) || open_.contains(*id)) return DoesNotFit("topic " + id->ToString() + " exists");
   // In snapshots deleted topics come under the name that they had, which others may have by now.
-  const bool shelved = source_ == RecordSource::kSnapshot && record.namespace_() == kDeletedNamespace;
+  const bool shelved = record.namespace_() == kDeletedNamespace;
+  if (shelved && source_ == RecordSource::kLog) return DoesNotFit("a topic cannot be created as a deleted one");
   TopicName name{record.namespace_(), shelved ? id->ToString() : record.name()};
   if (image_.topic_names.Contains(name)) return DoesNotFit("topic \"" + record.name() + "\" exists");
   auto topic = std::make_shared<Topic>(Topic{.id = *id,
