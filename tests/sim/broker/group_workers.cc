@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "server/feature_levels.h"
 #include "tests/sim/broker/batches.h"
 #include "tests/sim/broker/readers.h"
 
@@ -17,6 +18,13 @@ constexpr int32_t kRecordsAfterwards = 500;
 constexpr int kEmptyEnough = 3;
 // A member has a partition this long after the faults stop, unless there are more members than partitions.
 constexpr Time kSoon = 30 * kSecond;
+
+// Below this feature level, a coordinator with stale metadata may assign a purged topic again.
+bool MayStartOver(World& world, const PartitionName& partition) {
+  const metadata::Image& image = *world.moves().newest();
+  const std::optional<Uuid> topic = Uuid::FromText(partition.first);
+  return image.feature_level() < feature::kPurgedTopics.level && topic && !image.topics.Contains(*topic);
+}
 
 }  // namespace
 
@@ -213,7 +221,7 @@ void GroupReader::Take(const v1::JoinGroupResponse& answer, const GroupFacts::Ob
                                 epoch->second);
     }
     const auto earlier = known.offset.find(partition);
-    if (earlier != known.offset.end() && row.offset() < earlier->second) {
+    if (earlier != known.offset.end() && row.offset() < earlier->second && !MayStartOver(world_, partition)) {
       world_.verdict().Violated("no committed offset goes back", row.topic().name(), '/', row.partition(), " is at ", row.offset(),
                                 ", and was at ", earlier->second);
     }
@@ -552,7 +560,7 @@ void GroupMember::CheckOffsets(const v1::GetGroupResponse& group, const std::map
     if (!row.has_offset()) continue;
     const PartitionName partition(row.topic().topic_id(), row.partition());
     const auto before = known.find(partition);
-    if (before != known.end() && row.offset() < before->second) {
+    if (before != known.end() && row.offset() < before->second && !MayStartOver(world_, partition)) {
       world_.verdict().Violated("no committed offset goes back", row.topic().name(), '/', row.partition(), " is at ", row.offset(),
                                 ", and was at ", before->second);
     }

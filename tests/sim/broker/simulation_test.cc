@@ -87,6 +87,7 @@ constexpr uint64_t kSeedsThatFoundSomething[] = {
     6091068,    // the final check repeated a topic's creation after a deletion with an unknown outcome
     26088000,   // two nodes that are no seeds were initialized concurrently, and each created a cluster
     41236468,   // a node that is no seed persisted its init plan and crashed; a second init left it out
+    41270822,   // a purged topic was assigned again below feature level 9, which the checker did not allow for
     36087582,   // three of five clocks drifted by 18 to 29 percent, and retention deleted records early
     46088209,   // a node created its replica only after the replication factor had been lowered
     46090174,   // a removed replica reported a term that never had a leader, and the other nodes ignored the real leader for good
