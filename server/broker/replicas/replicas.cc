@@ -9,6 +9,7 @@
 #include "server/feature_levels.h"
 #include "server/metadata/compacted_topics.h"
 #include "server/metadata/config_schema.h"
+#include "server/metadata/metadata_machine.h"
 #include "server/metadata/tiered_topics.h"
 #include "server/metadata/topic_modes.h"
 #include "server/metadata/transactional_topics.h"
@@ -18,6 +19,8 @@ namespace {
 
 // 1 s of 50 ms.
 constexpr raft::Tick kRetryTicks = 20;
+// 10 s from the node's start.
+constexpr raft::Tick kElectionDelayTicksMax = 200;
 constexpr size_t kStoppedMax = 10;
 
 GroupId GroupOf(const metadata::PartitionAction& action) {
@@ -150,6 +153,16 @@ void Replicas::Tick() {
   for (const GroupId group : due) Look(group);
 }
 
+void Replicas::Receive(raft::PeerMessage message) {
+  if (!confirmed_ && around_.host.now() < kElectionDelayTicksMax) {
+    std::erase_if(message.messages, [](const raft::Message& one) {
+      const auto* vote = std::get_if<raft::VoteRequest>(&one.body);
+      return vote != nullptr && vote->pre_vote && one.group != metadata::kMetadataGroup;
+    });
+  }
+  around_.host.Receive(std::move(message));
+}
+
 // --- Views
 
 partition::Partition* Replicas::Find(GroupId group) const {
@@ -254,7 +267,7 @@ Status Replicas::Reconcile(GroupId group) {
     // A life that the image has not heard of was made by a newer image than this one, before a restart.
     if (!metadata::IsGone(*image_, group, here)) return {};
     if (known != replicas_.end() && !known->second.open) return {};  // its making leads back here
-    if (wanted.valid() && StillNeeded(group, here)) return StillAMember();
+    if (wanted.valid() && !WasGivenUp(group) && StillNeeded(group, here)) return StillAMember();
     return Destroy(group);
   }
   if (known == replicas_.end() && !here.valid()) {
@@ -333,10 +346,18 @@ Status Replicas::GoOnAlone(GroupId group, ReplicaId next_life) {
   return status;
 }
 
+bool Replicas::WasGivenUp(GroupId group) const {
+  const auto* survival = image_->survivals.Find(group);
+  if (survival == nullptr) return false;
+  // Not by the list of lost replicas, which a second recovery replaces.
+  const ReplicaId here = Here(group);
+  return here != (*survival)->kept && here.incarnation < (*survival)->next_life.incarnation;
+}
+
 // One that is to be built anew may lead: others should take over before it goes. Tried once.
 bool Replicas::HandsOver(GroupId group) {
   const auto found = replicas_.find(group);
-  if (found == replicas_.end() || !image_->groups.Contains(group)) return false;
+  if (found == replicas_.end() || !image_->groups.Contains(group) || WasGivenUp(group)) return false;
   const raft::RaftCore* core = around_.host.Find(group);
   if (core == nullptr || core->role() != raft::Role::kLeader || core->configuration().voters.size() < 2) return false;
   if (std::exchange(found->second.handing_over, true)) return false;

@@ -72,6 +72,9 @@ class Replicas final : private raft::GroupSink, private partition::LeadershipLis
   void Confirm();
   void Follow(metadata::Shared<metadata::Image> image);
   void Tick();
+  // Passes the message to the host. Until Confirm, it drops the pre-votes of partitions: replicas that an unsafe recovery gave up could
+  // otherwise elect a leader when their nodes restart together. The wait is bounded, so that partitions work without a controller.
+  void Receive(raft::PeerMessage message);
 
   partition::Partition* Find(GroupId group) const;
   // Of a group that Find finds.
@@ -123,6 +126,8 @@ class Replicas final : private raft::GroupSink, private partition::LeadershipLis
   bool StillNeeded(GroupId group, ReplicaId here);
   // Of a group whose majority was given up: the replica here takes up its next life, with what it has.
   Status GoOnAlone(GroupId group, ReplicaId next_life);
+  // An unsafe recovery continued without the replica here. Whatever it still acknowledges is lost.
+  bool WasGivenUp(GroupId group) const;
   bool HandsOver(GroupId group);
   void Configure(const metadata::ConfigureReplica& configure);
   Replica& Make(GroupId group, ReplicaId self, const metadata::PartitionKey& key);

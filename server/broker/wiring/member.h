@@ -141,7 +141,7 @@ class Member final : private metadata::MetadataListener, private LeaderListener,
   void Meet(const internal::v1::JoinResponse& registered);
   // This one says so itself. It is answered at its address until the cluster tells of it.
   void Meet(const Peer& stranger);
-  void Receive(raft::PeerMessage message) { host_.Receive(std::move(message)); }
+  void Receive(raft::PeerMessage message) { replicas_.Receive(std::move(message)); }
   void OnForwardAnswer(NodeId from, ForwardAnswer answer) { dispatcher_.OnForwardAnswer(from, std::move(answer)); }
   void OnForwardBroken(NodeId to) { dispatcher_.OnForwardBroken(to); }
   void OnUnreachable(NodeId node) {

@@ -7,6 +7,7 @@
 #include <memory>
 #include <span>
 #include <string>
+#include <variant>
 #include <vector>
 
 #include "tests/raft_node/host_cluster.h"
@@ -25,7 +26,14 @@ constexpr GroupId kPartition{1};
 
 class NoNetwork final : public raft::Transport {
  public:
-  void Send(raft::Channel, raft::PeerMessage) override {}
+  void Send(raft::Channel, raft::PeerMessage message) override {
+    for (const raft::Message& one : message.messages) {
+      const auto* reply = std::get_if<raft::VoteReply>(&one.body);
+      if (reply != nullptr && reply->granted) ++votes_granted;
+    }
+  }
+
+  int votes_granted = 0;
 };
 
 // Node 1, by itself: nobody answers its messages, so that it leads what it is alone in.
@@ -148,6 +156,25 @@ class ReplicasTest : public testing::Test {
     message.messages.push_back({.group = kPartition, .from = On(2), .to = life, .term = Term{5}, .body = raft::AppendRequest{}});
     host_->Receive(std::move(message));
     Settle();
+  }
+
+  void HearFromNode2(Term term, const auto& body) {
+    raft::PeerMessage message{.from = NodeId{2}, .to = NodeId{1}};
+    message.messages.push_back({.group = kPartition, .from = On(2), .to = On(1), .term = term, .body = body});
+    replicas_->Receive(std::move(message));
+    Settle();
+  }
+  bool GrantsPreVote() {
+    network_.votes_granted = 0;
+    HearFromNode2(Term{5}, raft::VoteRequest{.pre_vote = true, .campaign_term = Term{6}, .last = {}});
+    return network_.votes_granted != 0;
+  }
+  void RestartUnconfirmedWithAReplica() {
+    Create(3);
+    BeginAndConfirm();
+    Restart();
+    replicas_->Begin(scene_.shared());
+    Ticks(50);
   }
 
   // --- what is there
@@ -547,6 +574,48 @@ TEST_F(ReplicasTest, WhatWasGivenUpIsDeletedWhenItComesBack) {
   ASSERT_TRUE(Open());
   Follow();
   EXPECT_EQ(Stored(), "none");
+}
+
+TEST_F(ReplicasTest, ARestartedNodeGrantsNoPreVoteUntilItsMetadataIsConfirmed) {
+  RestartUnconfirmedWithAReplica();
+  EXPECT_FALSE(GrantsPreVote());
+  replicas_->Confirm();
+  EXPECT_TRUE(GrantsPreVote());
+}
+
+TEST_F(ReplicasTest, WithoutAControllerElectionsResumeAfterTenSeconds) {
+  RestartUnconfirmedWithAReplica();
+  Ticks(149);
+  EXPECT_FALSE(GrantsPreVote());
+  Ticks(1);
+  EXPECT_TRUE(GrantsPreVote());
+}
+
+TEST_F(ReplicasTest, ALeadershipTransferDoesNotWaitForConfirmedMetadata) {
+  RestartUnconfirmedWithAReplica();
+  HearFromNode2(Term{6}, raft::VoteRequest{.transfer = true, .campaign_term = Term{6}, .last = {}});
+  EXPECT_EQ(network_.votes_granted, 1);
+}
+
+TEST_F(ReplicasTest, ALeaderThatWasGivenUpIsDeletedWithoutALeadershipTransfer) {
+  RestartUnconfirmedWithAReplica();
+  const Term term = host_->Find(kPartition)->term();
+  const Term next{term.value() + 1};
+  HearFromNode2(term, raft::VoteReply{.pre_vote = true, .granted = true, .campaign_term = next});
+  HearFromNode2(next, raft::VoteReply{.granted = true, .campaign_term = next});
+  ASSERT_EQ(replicas_->counters().leading, 1u);
+  ChooseSurvivor(On(3), 1);
+  Follow();
+  EXPECT_EQ(Stored(), "none");
+}
+
+TEST_F(ReplicasTest, AReplicaThatWasGivenUpDoesNotWaitForItsRebuild) {
+  Create(3);
+  BeginAndConfirm();
+  ChooseSurvivor(On(3), 1);
+  Retarget({On(3, 1), On(1, 2), On(2, 3)}, metadata::record::MOVE_CAUSE_REBUILD);
+  Follow();
+  EXPECT_EQ(Stored(), "1.2");
 }
 
 TEST_F(ReplicasTest, ATermWithoutALeaderDoesNotHideTheLeaderOfAnEarlierOne) {
