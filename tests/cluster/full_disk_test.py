@@ -181,11 +181,15 @@ class FullDiskTest(ClusterTest):
         # Nodes free their WAL first. If that ended the shortage, no compaction would be due.
         scanned = functools.partial(metric, self.cluster, "flotilla_cleaning_records_total", self.topic)
         before = scanned()
+        self.fill()
+        ballasts = {disk: disk.ballast_bytes() for disk in self.disks}
         # A compaction that began before the overwrites may still be scanning.
         uncompacted = functools.partial(metric, self.cluster, "flotilla_partition_uncleaned_bytes", self.topic)
         wait_until("compaction begins", lambda: self.fill() or (scanned() > before and uncompacted() < 60e6 / 5), timeout_s=120)
         wait_until("the space is reclaimed", lambda: max(map(disk_bytes, self.nodes)) < 1.2 * 60e6, timeout_s=120)
         self.assertTrue(flotilla(self.cluster, "scan", self.topic) == "".join(sorted(f"{key}\t{value}\n" for key, value in table.items())))
+        for disk, size in ballasts.items():  # the refills took space that the nodes had freed
+            disk.shrink_ballast(size)
         self.wait_until_it_takes_records()
 
     def test_a_topic_is_compacted_without_space_for_a_copy(self):

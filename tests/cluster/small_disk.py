@@ -26,6 +26,12 @@ class SmallDisk(Place):
             if (excess := shutil.disk_usage(self.root).free - leave) > 0:
                 os.posix_fallocate(ballast.fileno(), ballast.tell(), excess)
 
+    def ballast_bytes(self):
+        return (self.root / "ballast").stat().st_size
+
+    def shrink_ballast(self, size):
+        os.truncate(self.root / "ballast", size)
+
     def empty(self):
         (self.root / "ballast").unlink()
 
