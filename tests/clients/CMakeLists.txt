@@ -17,7 +17,6 @@ set(programs FLOTILLAD=$<TARGET_FILE:flotillad> FLOTILLA=$<TARGET_FILE:flotilla_
              FLOTILLA_CPP_MANUAL=$<TARGET_FILE:flotilla_cpp_manual>)
 function(flotilla_client_test name)
   flotilla_python_test(${name} ${ARGN} ENVIRONMENT ${programs})
-  set_tests_properties(${name} PROPERTIES SKIP_RETURN_CODE 77)
 endfunction()
 
 # The default set.

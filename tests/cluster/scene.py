@@ -1,11 +1,14 @@
 """What the scenes share: one healthy cluster per class, a topic of its own per test, evidence when a test failed."""
 import os
 import re
+import sys
 import traceback
 import unittest
 
 from calls import reason_name, text_of
 from nodes import Cluster
+
+SKIPPED = 77  # the exit status that ctest counts as skipped
 
 
 class ClusterTest(unittest.TestCase):
@@ -55,6 +58,12 @@ class ClusterTest(unittest.TestCase):
 
 
 class _Result(unittest.TextTestResult):
+    passed = 0
+
+    def addSuccess(self, test):
+        super().addSuccess(test)
+        self.passed += 1
+
     def addFailure(self, test, err):
         super().addFailure(test, err)
         self._report(test, err)
@@ -92,4 +101,10 @@ class _Loader(unittest.TestLoader):
 
 
 def main():
-    unittest.main(testLoader=_Loader(), testRunner=unittest.TextTestRunner(resultclass=_Result, verbosity=2))
+    """Exits with 0 only if a test passed and none failed."""
+    result = unittest.main(testLoader=_Loader(), testRunner=unittest.TextTestRunner(resultclass=_Result, verbosity=2), exit=False).result
+    if not result.wasSuccessful():
+        sys.exit(1)
+    if not result.passed:
+        sys.exit(SKIPPED if result.skipped else "no test ran")
+    sys.exit(0)

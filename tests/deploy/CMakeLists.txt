@@ -15,15 +15,12 @@ if(TARGET flotillad AND TARGET flotilla_cli)
   flotilla_python_test(deploy_package_test SCRIPT package_test.py LABEL deploy TIMEOUT 900 ENVIRONMENT ${programs})
   flotilla_python_test(deploy_machines_test SCRIPT deploy_test.py LABEL deploy TIMEOUT 900 ENVIRONMENT ${programs})
   flotilla_python_test(deploy_torture_test SCRIPT torture_test.py ARGUMENTS --rounds 10 LABEL deploy TIMEOUT 900 ENVIRONMENT ${programs})
-  set_tests_properties(deploy_machines_test deploy_torture_test PROPERTIES SKIP_RETURN_CODE 77)
 
   # The timeouts allow for building the earlier commit.
   foreach(commit bd453d27 8998e06)
     flotilla_python_test(upgrade_from_${commit}_test SCRIPT upgrade_test.py ARGUMENTS ${commit} LABEL upgrade TIMEOUT 3600
                          ENVIRONMENT ${programs})
-    set_tests_properties(upgrade_from_${commit}_test PROPERTIES SKIP_RETURN_CODE 77)
   endforeach()
   flotilla_python_test(upgrade_mixed_versions_test SCRIPT ../cluster/mixed_versions_test.py ARGUMENTS bd453d27 LABEL upgrade TIMEOUT 3600
                        ENVIRONMENT ${programs})
-  set_tests_properties(upgrade_mixed_versions_test PROPERTIES SKIP_RETURN_CODE 77)
 endif()

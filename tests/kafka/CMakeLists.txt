@@ -8,5 +8,4 @@ foreach(test admin_tools client_matrix connect debezium differential mirror_kafk
     TIMEOUT 1800
     ENVIRONMENT FLOTILLAD=$<TARGET_FILE:flotillad> FLOTILLA=$<TARGET_FILE:flotilla_cli> FLOTILLA_GATEWAY=$<TARGET_FILE:flotilla_gateway>
                 FLOTILLA_CLUSTER_EVIDENCE=${CMAKE_CURRENT_BINARY_DIR})
-  set_tests_properties(kafka_${test}_test PROPERTIES SKIP_RETURN_CODE 77)
 endforeach()

@@ -4,5 +4,4 @@ if(TARGET flotillad AND TARGET flotilla_cli)
   set_property(TEST oidc_sign_in_test APPEND PROPERTY LABELS oidc) # CI runs this label
   flotilla_cluster_test(oidc_keycloak_test keycloak_test.py kafka exclusive)
   set_tests_properties(oidc_keycloak_test PROPERTIES TIMEOUT 1800)
-  set_tests_properties(oidc_sign_in_test oidc_keycloak_test PROPERTIES SKIP_RETURN_CODE 77)
 endif()

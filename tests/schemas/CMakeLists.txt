@@ -10,5 +10,4 @@ flotilla_python_test(schemas_karapace_test SCRIPT karapace_test.py LABEL cluster
 
 foreach(test avro confluent json_schema protobuf)
   flotilla_python_test(schemas_${test}_test SCRIPT ${test}_test.py LABEL kafka TIMEOUT 1800 ENVIRONMENT ${programs})
-  set_tests_properties(schemas_${test}_test PROPERTIES SKIP_RETURN_CODE 77)
 endforeach()

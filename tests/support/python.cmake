@@ -40,6 +40,7 @@ add_custom_target(flotilla_python_peer_stubs ALL DEPENDS ${FLOTILLA_PYTHON_PEER_
 #
 # One process of unittest; fails when the script does. LABEL defaults to `unit`, TIMEOUT to 60 seconds. KIND says what may
 # run beside the test (scheduling.cmake); it defaults to `busy` for the label `unit`, and to `exclusive` for every other label.
+# Exit status 77 counts as skipped.
 function(flotilla_python_test name)
   cmake_parse_arguments(PARSE_ARGV 1 arg "" "SCRIPT;LABEL;TIMEOUT;KIND" "ARGUMENTS;ENVIRONMENT")
   flotilla_refuse_unknown_arguments(flotilla_python_test ${name} "${arg_UNPARSED_ARGUMENTS}" "${arg_SCRIPT}")
@@ -55,7 +56,7 @@ function(flotilla_python_test name)
   endif()
   add_test(NAME ${name} COMMAND ${FLOTILLA_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/${arg_SCRIPT} ${arg_ARGUMENTS})
   set_tests_properties(
-    ${name} PROPERTIES LABELS ${arg_LABEL} TIMEOUT ${arg_TIMEOUT}
+    ${name} PROPERTIES LABELS ${arg_LABEL} TIMEOUT ${arg_TIMEOUT} SKIP_RETURN_CODE 77
                        ENVIRONMENT "PYTHONPATH=${FLOTILLA_PYTHON_PATH};PYTHONDONTWRITEBYTECODE=1;${arg_ENVIRONMENT}")
   if(arg_KIND)
     flotilla_schedule(${name} ${arg_KIND})
