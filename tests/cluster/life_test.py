@@ -30,7 +30,8 @@ class BeginningTest(ClusterTest):
         for node in self.nodes:
             said = info(node)
             self.assertEqual((said.node_id, said.cluster_id), (0, ""))
-            self.assertIn("init", said.status)
+            # Until it asks them again, the first node to start says that no seed answers.
+            wait_until("the status names the next step", lambda: "flotilla cluster init" in info(node).status)
             self.assertTrue(said.node_uuid)
             for call in (
                 lambda: node.client.create_topic("t"),

@@ -36,8 +36,9 @@ class DeployTest(unittest.TestCase):
         # In any order, one by one: a unit that waited for a quorum would not come up.
         for machine in (cls.machines[2], cls.machines[0], cls.machines[1]):
             machine.run("systemctl", "start", "flotilla")
-            state = machine.run("systemctl", "show", "-P", "StatusText", "flotilla")
-            assert "init" in state, f"the status of a node without a cluster does not say what to do: {state}"
+        for machine in cls.machines:
+            machines.wait_for("the status names the next step",
+                              lambda: "flotilla cluster init" in machine.run("systemctl", "show", "-P", "StatusText", "flotilla"))
         code, said = flotilla(cls.nodes[1], "cluster", "init")
         assert code == 0, said
         cls.wait_until_healthy()
