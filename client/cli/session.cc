@@ -91,7 +91,10 @@ std::string HintFor(const client::Error& error) {
   if (reason == "NODE_DECOMMISSIONING") return "flotilla node recommission";
   if (reason == "MOVE_UNDER_WAY") return "flotilla partition moves; flotilla partition move TOPIC/PARTITION --cancel";
   if (reason == "MOVE_NOT_FOUND") return "flotilla partition moves";
-  if (reason == "REPLICA_EXISTS" || reason == "REPLICA_NOT_FOUND") return "flotilla partition list TOPIC";
+  if (reason == "REPLICA_EXISTS" || reason == "REPLICA_NOT_FOUND") {
+    const bool is_system_topic = error.message().find(" system/") != std::string_view::npos;  // these cannot be listed by name
+    return is_system_topic ? "flotilla partition list" : "flotilla partition list TOPIC";
+  }
   if (reason == "BALANCE_UNDER_WAY") return "flotilla cluster balance --status, or --cancel";
   return "";
 }

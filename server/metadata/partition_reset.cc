@@ -13,10 +13,10 @@ namespace {
 
 Status CheckPossible(const PartitionChoice& choice, const ResetPartition& request, const Image& image) {
   if (choice.topic->topic_namespace != kSystemNamespace) {
-    return About(
-               Status(Reason::kInvalidArgument, "only partitions of system topics can be reset; read what the other partitions of topic " +
-                                                    Quoted(choice.topic->name) + " have, then delete and recreate it"),
-               choice)
+    const std::string advice = request.sound.empty() ? "if no node with a replica can be restarted, save the other partitions of topic " +
+                                                           Quoted(choice.topic->name) + ", then delete and recreate it"
+                                                     : "partition " + choice.name() + " has a healthy replica, so leave out --begin-anew";
+    return About(Status(Reason::kInvalidArgument, "only partitions of system topics can be reset; " + advice), choice)
         .With("field", "begin_anew");
   }
   if (image.feature_level() < feature::kPartitionReset.level) {
@@ -30,7 +30,7 @@ Status CheckPossible(const PartitionChoice& choice, const ResetPartition& reques
   const uint64_t node = request.sound.front().node.value();
   return About(Refuse(Refusal::kReplicaExists,
                       "node " + std::to_string(node) + " has a healthy replica of partition " + choice.name() +
-                          "; nothing was discarded. If that replica cannot lead, recover from it without begin_anew"),
+                          "; nothing was discarded. If that replica cannot lead, recover from it without --begin-anew"),
                choice)
       .With("node_id", node);
 }

@@ -38,10 +38,22 @@ Record RecordOf(const Partition& partition, const ReplicaId& kept, const ChooseS
   return out;
 }
 
-std::string NothingLeft(const PartitionChoice& choice) {
-  const bool system = choice.topic->topic_namespace == kSystemNamespace;
-  return std::string("no reachable node has one") +
-         (system ? "; if none can be restarted, reset the partition to empty with --begin-anew" : "");
+// Why the replica that `request` keeps cannot survive.
+std::string WhyNoSurvivor(const ChooseSurvivor& request, const PartitionChoice& choice, const Image& image) {
+  if (request.sound.empty()) {
+    const bool system = choice.topic->topic_namespace == kSystemNamespace;
+    return "no reachable node has a healthy replica of partition " + choice.name() +
+           (system ? "; if none can be restarted, reset the partition to empty with --begin-anew" : "");
+  }
+  const auto* survival = image.survivals.Find(choice.partition->group);
+  if (survival != nullptr && Contains(request.sound, (*survival)->kept)) {
+    return "partition " + choice.name() + " is already being recovered on node " + std::to_string((*survival)->kept.node.value()) +
+           "; wait until it has a leader";
+  }
+  std::string sound;
+  for (const ReplicaId& replica : request.sound) sound += (sound.empty() ? "" : ", ") + std::to_string(replica.node.value());
+  return "node " + std::to_string(request.keep.value()) + " has no healthy replica of partition " + choice.name() +
+         "; these nodes have: " + sound;
 }
 
 Result<Decision> Choose(const ChooseSurvivor& request, const Image& image, const Context& context) {
@@ -57,13 +69,7 @@ Result<Decision> Choose(const ChooseSurvivor& request, const Image& image, const
   if (Result<const Node*> node = SelectNode(request.keep, image); !node.ok()) return node.status();
   const ReplicaId kept = partition.ReplicaOn(request.keep);
   if (!kept.valid() || !Contains(request.sound, kept)) {
-    std::string sound;
-    for (const ReplicaId& replica : request.sound) sound += (sound.empty() ? "" : ", ") + std::to_string(replica.node.value());
-    return About(Refuse(Refusal::kReplicaNotFound, "node " + std::to_string(request.keep.value()) +
-                                                       " has no healthy replica of partition " + choice->name() + "; " +
-                                                       (sound.empty() ? NothingLeft(*choice) : "these nodes have: " + sound)),
-                 *choice)
-        .With("node_id", request.keep.value());
+    return About(Refuse(Refusal::kReplicaNotFound, WhyNoSurvivor(request, *choice, image)), *choice).With("node_id", request.keep.value());
   }
   return Decision{.records = {RecordOf(partition, kept, request, context.now_ms)},
                   .outcome = {.node = request.keep, .topic = choice->topic->id}};

@@ -142,11 +142,13 @@ class PartitionResetTest(GroupScene):
         anew = ("--begin-anew", "--i-accept-data-loss")
         refused = self.flotilla("partition", "unsafe-recover", f"system/{COORDINATORS}/{sound}", *anew, code=5)
         self.assertIn("has a healthy replica", refused.stderr)
+        self.assertIn(COORDINATORS, self.flotilla(*refused.stderr.split("hint: flotilla ")[1].split()).stdout)
         for number in partitions:
             self.flotilla("partition", "unsafe-recover", f"system/{COORDINATORS}/{number}", *anew)
         self.check_forgotten(names, forgotten)
-        for name in forgotten:
-            self.commit(name, 3)
+        for name in forgotten:  # the steps of deploy/docs/recovery.md
+            self.assertEqual(self.flotilla("consume", self.topic, "--group", name, "--from", "end", "--until-end").stdout, "")
+            self.flotilla("group", "reset", name, "--topic", f"{self.topic}/0", "--to", "3")
         # It was not lost after all: what it has is of a group that exists no more.
         lost.start()
         self.cluster.wait_until_healthy()

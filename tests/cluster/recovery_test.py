@@ -81,6 +81,7 @@ class RecoveryTest(ClusterTest):
             node.start()
             node.wait_until_it_answers()
         self.cluster.wait_until_healthy()
+        wait_until("the lost nodes log the deletion", lambda: all("replica_discarded" in node.log() for node in lost))
         for node in self.nodes:
             self.assertEqual(node.client.values(self.topic), [*seen, b"d"])
         self.assertEqual(self.op.partition(self.topic).unsafe_recovery, done.recovery)

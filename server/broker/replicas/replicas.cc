@@ -268,6 +268,7 @@ Status Replicas::Reconcile(GroupId group) {
     if (!metadata::IsGone(*image_, group, here)) return {};
     if (known != replicas_.end() && !known->second.open) return {};  // its making leads back here
     if (wanted.valid() && !WasGivenUp(group) && StillNeeded(group, here)) return StillAMember();
+    LOG_IF(WARNING, WasGivenUp(group)) << "replica_discarded group=" << group << " reason=\"unsafe recovery\"";
     return Destroy(group);
   }
   if (known == replicas_.end() && !here.valid()) {

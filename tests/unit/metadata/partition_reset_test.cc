@@ -71,6 +71,14 @@ TEST_F(PartitionResetTest, AHealthyReplicaPreventsTheReset) {
   EXPECT_EQ(partition().group, before);
 }
 
+TEST_F(PartitionResetTest, DeletingARecoverableTopicIsNotAdvised) {
+  scene_.Create("orders");
+  const ResetPartition request{.topic = {.name = "orders"}, .partition = 0, .sound = {scene_.partition("orders", 0).replicas.front()}};
+  const Result<Decision> refused = DecidePartitionReset(request, scene_.image(), scene_.Draw());
+  EXPECT_EQ(ReasonOf(refused), "INVALID_ARGUMENT");
+  EXPECT_THAT(TextOf(refused), HasSubstr("has a healthy replica, so leave out --begin-anew"));
+}
+
 TEST_F(PartitionResetTest, ARetriedRequestIsDeduplicated) {
   ASSERT_TRUE(Begin({}, {.request_id = "r"}).ok());
   const GroupId group = partition().group;

@@ -67,13 +67,20 @@ TEST_F(SurvivorsTest, NothingIsGivenUpThatAMajorityHas) {
 // An earlier life, or one on a node that has none, does not count.
 TEST_F(SurvivorsTest, OnlyASoundReplicaIsKept) {
   EXPECT_EQ(ReasonOf(Choose(3, {})), "REPLICA_NOT_FOUND");
-  EXPECT_THAT(TextOf(Choose(3, {})), HasSubstr("no reachable node has one"));
+  EXPECT_THAT(TextOf(Choose(3, {})), HasSubstr("no reachable node has a healthy replica of partition orders/0"));
   EXPECT_EQ(ReasonOf(Choose(3, {On(2)})), "REPLICA_NOT_FOUND");
   EXPECT_THAT(TextOf(Choose(3, {On(2)})), HasSubstr("these nodes have: 2"));
   EXPECT_EQ(ReasonOf(Choose(3, {On(3, 5)})), "REPLICA_NOT_FOUND");
   EXPECT_EQ(ReasonOf(Choose(4, {On(4)})), "REPLICA_NOT_FOUND");
   EXPECT_EQ(ReasonOf(Choose(9, {On(3)})), "NODE_NOT_FOUND");
   EXPECT_EQ(Told(orders()), "1,2,3 leader 1");
+}
+
+TEST_F(SurvivorsTest, ASecondRequestIsToldThatTheRecoveryIsInProgress) {
+  ASSERT_TRUE(Choose(3, {On(3)}).ok());
+  EXPECT_THAT(TextOf(Choose(3, {On(3)})), HasSubstr("is already being recovered on node 3"));
+  EXPECT_THAT(TextOf(Choose(2, {On(3, 1)})), HasSubstr("these nodes have: 3"));
+  EXPECT_EQ(Told(orders()), "3.1 leader 3");
 }
 
 // Where two of the three that the metadata knows are left, and the group went over to one of the lost ones already.
