@@ -27,6 +27,7 @@ PARTITIONS = 2
 VALUE_BYTES = 500_000
 RECORDS = 10 * CAPACITY // VALUE_BYTES // PARTITIONS + 1  # of each partition
 FAULT_EVERY = RECORDS // 12
+ALL_RECORDS_TIMEOUT_S = 10 * PATIENCE_S  # for a step that transfers every record
 NOISE = random.Random(1).randbytes(2 * VALUE_BYTES)
 
 
@@ -96,7 +97,7 @@ class TierFaultsTest(unittest.TestCase):
     def assert_has_all_records(self, client):
         request = consume_pb2.SubscribeRequest(topics=[{"topic": {"name": TOPIC}}], until_end=True)
         ends = [0] * PARTITIONS
-        for event in client.consume.Subscribe(request, timeout=10 * PATIENCE_S):
+        for event in client.consume.Subscribe(request, timeout=ALL_RECORDS_TIMEOUT_S):
             self.assertFalse(event.HasField("partition_error"), event.partition_error)
             partition = event.batches.partition
             for batch in event.batches.batches:
@@ -132,10 +133,10 @@ class TierFaultsTest(unittest.TestCase):
             except AssertionError:
                 self.cluster.keep_evidence(self.id())
                 raise
-        run(None, "tier", "verify", "s3://bucket/tier", environment=self.environment)
+        run(None, "tier", "verify", "s3://bucket/tier", environment=self.environment, timeout_s=ALL_RECORDS_TIMEOUT_S)
         with contextlib.ExitStack() as stack:
             restored = self.small_cluster(stack)
-            run(restored, "tier", "restore", "s3://bucket/tier", environment=self.environment)
+            run(restored, "tier", "restore", "s3://bucket/tier", environment=self.environment, timeout_s=ALL_RECORDS_TIMEOUT_S)
             self.assert_has_all_records(restored.nodes[0].client)
 
 

@@ -28,10 +28,10 @@ def some_values(count, size=2000, seed=1):
     return [chance.randbytes(size) for _ in range(count)]
 
 
-def run(cluster, *arguments, code=0, environment=None):
+def run(cluster, *arguments, code=0, environment=None, timeout_s=4 * PATIENCE_S):
     """The standard output; with another exit code than 0, the standard error too."""
     command = [cli(), *(["-b", cluster.addresses()] if cluster else []), *map(str, arguments)]
-    done = subprocess.run(command, env=clean_environment(**environment or {}), capture_output=True, text=True, timeout=4 * PATIENCE_S)
+    done = subprocess.run(command, env=clean_environment(**environment or {}), capture_output=True, text=True, timeout=timeout_s)
     assert done.returncode == code, f"exit code {done.returncode}: {done.stdout}{done.stderr}"
     return done.stdout + done.stderr if code else done.stdout
 
