@@ -277,11 +277,24 @@ void Movers::NameLivingSeeds() {
   }
 }
 
+// A dead node without replicas can be removed while a topic still waits to grow onto it. Operators then lower the replication factor.
+void Movers::LowerUnreachableFactors() {
+  const size_t nodes = image()->nodes.size();
+  image()->topics.ForEach([&](const Uuid& id, const metadata::Shared<metadata::Topic>& topic) {
+    if (topic->replication_factor <= nodes) return;
+    v1::SetReplicationFactorRequest request;
+    request.mutable_topic()->set_topic_id(id.ToString());
+    request.set_replication_factor(nodes >= 3 ? 3 : 1);
+    Ask("/flotilla.v1.AdminService/SetReplicationFactor", request.SerializeAsString(), "replication factor changed");
+  });
+}
+
 void Movers::CleanUp() {
   if (!world_.verdict().ok()) return;
   world_.events().After(kCleanUpEvery, [this] { CleanUp(); });
   if (image() == nullptr) return;
   NameLivingSeeds();
+  if (world_.swarm().operations.resize != 0) LowerUnreachableFactors();
   // Where all disks are sick no leader of the metadata stays for long enough to find out how large everything is.
   if (image()->balancing && world_.swarm().sick_disks == SickDisks::kAll) {
     Ask("/flotilla.v1.ClusterService/CancelBalance", "", "balancing called off");

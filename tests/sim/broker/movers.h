@@ -38,6 +38,7 @@ class Movers final : public Client {
   // Once all is healed: what cannot end by itself is ended.
   void CleanUp();
   void NameLivingSeeds();
+  void LowerUnreachableFactors();
   struct Remedy {
     NodeId remove;  // that node has to go; 0: the move is called off
   };
