@@ -219,8 +219,8 @@ class ChartTest(unittest.TestCase):
 
     def test_a_reinstallation_with_too_few_pods_fails(self):
         self.release.upgrade("--set=node.replicas=4")
-        self.release.helm("uninstall", "--wait", "--cascade=foreground")
-        # Helm can return earlier, and the next installation would then adopt a StatefulSet that is being deleted.
+        self.release.helm("uninstall", "--cascade=foreground")
+        # Helm's --wait can fail or return early, and the next installation would then adopt a StatefulSet that is being deleted.
         wait_until("the StatefulSets are deleted", lambda: not self.release.kubectl("get", "statefulsets", "--output=name"))
         with self.assertRaisesRegex(AssertionError, "(?i)job.*failed"):
             self.release.helm("install", CHART, *SMALL, "--wait", "--wait-for-jobs")
@@ -381,7 +381,7 @@ class ComposeTest(unittest.TestCase):
 
 def main():
     if os.environ.get("FLOTILLA_IN_NAMESPACES"):
-        unittest.main(verbosity=2)
+        unittest.main(verbosity=2, failfast=True)  # the tests share a release: after a failure, each would only time out
     if missing_tools():
         print(f"skipped: needs {', '.join(missing_tools())}; see tests/kubernetes/README.md")
         sys.exit(77)
