@@ -33,6 +33,7 @@ void OldestBatches::Finish(const std::string& topic, int32_t partition, const Ba
   if (found == entries_.end()) return;  // evicted
   Entry& entry = found->second;
   entry.in_flight = std::max(entry.in_flight - 1, 0);
+  if (!entry.failed) entry.timed_out = false;
   if (knows_producer) {
     entry.failed.reset();
   } else if (!entry.failed || (HaveSameProducer(batch, *entry.failed) && IsSentBefore(batch, *entry.failed))) {
@@ -40,6 +41,17 @@ void OldestBatches::Finish(const std::string& topic, int32_t partition, const Ba
     entry.later_batches = 0;
   }
   if (entry.in_flight == 0 && !entry.failed) entries_.erase(found);
+}
+
+void OldestBatches::MarkTimedOut(const std::string& topic, int32_t partition) {
+  if (const auto found = entries_.find({topic, partition}); found != entries_.end()) found->second.timed_out = true;
+}
+
+bool OldestBatches::IsBehindTimeout(const std::string& topic, int32_t partition, const BatchId& batch) const {
+  const auto found = entries_.find({topic, partition});
+  if (found == entries_.end()) return false;
+  const Entry& entry = found->second;
+  return entry.timed_out && entry.failed && HaveSameProducer(*entry.failed, batch) && IsSentBefore(*entry.failed, batch);
 }
 
 }  // namespace flotilla::gateway::kafka

@@ -28,12 +28,17 @@ class OldestBatches {
   BatchOrder Add(const std::string& topic, int32_t partition, const BatchId& batch);
   // Call once for each Add. `knows_producer`: the response shows that the partition knows the producer, and so keeps its batches in order.
   void Finish(const std::string& topic, int32_t partition, const BatchId& batch, bool knows_producer);
+  // Call after Finish, for a batch that got REQUEST_TIMED_OUT.
+  void MarkTimedOut(const std::string& topic, int32_t partition);
+  // Whether the client has yet to retry an earlier batch after a timeout.
+  bool IsBehindTimeout(const std::string& topic, int32_t partition, const BatchId& batch) const;
 
  private:
   struct Entry {
     int in_flight = 0;
     std::optional<BatchId> failed;  // the oldest batch that the client has to retry
     int later_batches = 0;          // since `failed` was last sent
+    bool timed_out = false;         // `failed`, or a batch behind it
   };
 
   std::map<std::pair<std::string, int32_t>, Entry> entries_;

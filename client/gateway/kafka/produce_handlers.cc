@@ -217,10 +217,17 @@ class ProduceOperation {
     item.header.set_accept_unknown_producer(order == BatchOrder::kOldestRetried || (order == BatchOrder::kOldest && !transactional_));
   }
 
-  void TrackResult(const std::string& topic, const BatchId& batch, const wire::ProduceResponsePartition& result) {
-    const wire::ErrorCode code = result.error_code;
+  void TrackResult(const std::string& topic, const BatchId& batch, wire::ProduceResponsePartition& result) {
+    if (batch.producer_id == 0) return;
+    OldestBatches& oldest = context_.connection().oldest_batches;
+    wire::ErrorCode& code = result.error_code;
+    // librdkafka before 2.3 counts a timed-out batch as written, and stops for good if the next one is out of order.
+    if (code == wire::ErrorCode::kOutOfOrderSequenceNumber && oldest.IsBehindTimeout(topic, result.index, batch)) {
+      code = wire::ErrorCode::kNotEnoughReplicas;
+    }
     const bool knows_producer = code == wire::ErrorCode::kNone || code == wire::ErrorCode::kOutOfOrderSequenceNumber;
-    if (batch.producer_id != 0) context_.connection().oldest_batches.Finish(topic, result.index, batch, knows_producer);
+    oldest.Finish(topic, result.index, batch, knows_producer);
+    if (code == wire::ErrorCode::kRequestTimedOut) oldest.MarkTimedOut(topic, result.index);
   }
 
   wire::ErrorCode CheckRequest(const std::string& topic) const {

@@ -17,6 +17,11 @@ class OldestBatchesTest : public testing::Test {
     Refuse(sequence);
     return order;
   }
+  void SendAndTimeOut(int64_t sequence) {
+    SendAndRefuse(sequence);
+    batches_.MarkTimedOut("orders", 0);
+  }
+  bool IsBehindTimeout(int64_t sequence, int32_t epoch = 0) const { return batches_.IsBehindTimeout("orders", 0, Id(sequence, epoch)); }
 
   OldestBatches batches_;
 };
@@ -52,6 +57,28 @@ TEST_F(OldestBatchesTest, AClientThatGivesUpOnAFailedBatchIsNotStuck) {
   SendAndRefuse(7);
   for (int retries = 0; retries < 4; ++retries) EXPECT_EQ(SendAndRefuse(8), BatchOrder::kBehindAnother);
   EXPECT_EQ(Send(8), BatchOrder::kOldest);
+}
+
+TEST_F(OldestBatchesTest, LaterBatchesAreBehindATimeoutUntilItsRetryIsAcknowledged) {
+  SendAndTimeOut(7);
+  SendAndRefuse(8);
+  EXPECT_TRUE(IsBehindTimeout(9));
+  EXPECT_FALSE(IsBehindTimeout(7));
+  EXPECT_FALSE(IsBehindTimeout(9, /*epoch=*/1));
+  Send(7);
+  Send(8);
+  Acknowledge(7);
+  EXPECT_FALSE(IsBehindTimeout(9));
+  Refuse(8);
+  EXPECT_FALSE(IsBehindTimeout(9));
+}
+
+TEST_F(OldestBatchesTest, ATimeoutThatIsNeverRetriedDoesNotHideTheGap) {
+  SendAndTimeOut(7);
+  for (int retries = 0; retries < 4; ++retries) SendAndRefuse(8);
+  EXPECT_TRUE(IsBehindTimeout(8));
+  Send(8);
+  EXPECT_FALSE(IsBehindTimeout(8));
 }
 
 TEST_F(OldestBatchesTest, AnotherEpochOrPartitionStartsAgain) {
