@@ -1,4 +1,5 @@
 """The gateway's data path, request by request: errors, sequences, limits, and a change of gateway."""
+import os
 import socket
 
 from confluent_kafka import KafkaError
@@ -268,6 +269,24 @@ class DeniedTopicTest(SecuredGatewayScene):
             return connection.receive().int32()
 
         wait_until("a response has a throttle time", throttle_time_ms)
+
+
+class FrozenNodeTest(GatewayScene):
+    def test_a_batch_behind_a_timed_out_one_gets_a_retriable_error(self):
+        self.create_topic()
+        connection, node = self.raw_connection(), self.nodes[0]
+        producer = {"producer_id": init_producer_id(connection), "epoch": 0}
+        first, second, third = (record_batch(b"%d" % sequence, sequence=sequence, **producer) for sequence in range(3))
+        self.assertEqual(raw_produce(connection, self.topic, first).error, 0)
+        node.pause()
+        os.waitid(os.P_PID, node.process.pid, os.WSTOPPED | os.WNOWAIT)
+        self.assertEqual(raw_produce(connection, self.topic, second, timeout_ms=1).error, KafkaError.REQUEST_TIMED_OUT)
+        node.kill()
+        node.start()
+        wait_until("the node accepts a duplicate", lambda: raw_produce(self.raw_connection(), self.topic, first).error == 0)
+        errors = [raw_produce(connection, self.topic, batch).error for batch in (third, second, third)]
+        self.assertEqual(errors, [KafkaError.NOT_ENOUGH_REPLICAS, 0, 0])
+        self.assertEqual(self.kcat("-C", "-t", self.topic, "-e").split(), [b"0", b"1", b"2"])
 
 
 if __name__ == "__main__":

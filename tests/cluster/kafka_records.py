@@ -79,8 +79,9 @@ def init_producer_id(connection):
     return producer_id
 
 
-def send_produce(connection, topic, batch, partition=0, acks=-1, transactional_id=None):
-    body = string(transactional_id) + int16(acks) + int32(30_000) + array([string(topic) + array([int32(partition) + byte_string(batch)])])
+def send_produce(connection, topic, batch, partition=0, acks=-1, transactional_id=None, timeout_ms=30_000):
+    topics = array([string(topic) + array([int32(partition) + byte_string(batch)])])
+    body = string(transactional_id) + int16(acks) + int32(timeout_ms) + topics
     connection.send(Api.Produce, 7, body, expects_response=acks != 0)
 
 
