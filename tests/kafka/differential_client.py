@@ -130,9 +130,9 @@ class BrokerClient:
             offset = max([offset, *(batch.last_offset + 1 for batch in kafka_records.batches_in(fetched.records))])
         return fetched.error, records
 
-    def list_offset(self, topic, timestamp, read_committed=False):
+    def list_offset(self, topic, timestamp, read_committed=False, partition=0):
         """The error code, the timestamp and the offset."""
-        request = int32(-1) + int8(read_committed) + array([string(topic) + array([int32(0) + int64(timestamp)])])
+        request = int32(-1) + int8(read_committed) + array([string(topic) + array([int32(partition) + int64(timestamp)])])
         response = self._call(Api.ListOffsets, 2, request)
         response.int32(), response.string(), response.take(8)  # one topic, one partition
         return response.int16(), response.int64(), response.int64()

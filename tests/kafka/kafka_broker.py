@@ -4,7 +4,9 @@ import subprocess
 import confluent_kafka
 import confluent_kafka.admin
 
-from engine_scene import ENGINE_TIMEOUT_S, JVM_OPTIONS, EngineProcess, free_address
+from engine_scene import ENGINE_TIMEOUT_S, JVM_OPTIONS, EngineProcess, free_address  # first: it extends sys.path
+from differential_client import LATEST, BrokerClient
+from kafka_wire import KafkaConnection
 
 # For a MirrorMaker between clusters of one broker.
 MIRRORMAKER_ONE_REPLICA = "".join(
@@ -87,12 +89,20 @@ class KafkaBroker:
     def create_topic(self, topic, partitions=1, config=None):
         request = confluent_kafka.admin.NewTopic(topic, partitions, 1, config=config or {})
         self.admin.create_topics([request], operation_timeout=ENGINE_TIMEOUT_S)[topic].result()
-        self._process.wait_until(f"{topic} has leaders", lambda: self.partition_count(topic) == partitions)
+        self._wait_for_leaders(topic, partitions)
 
     def add_partitions(self, topic, total):
         request = confluent_kafka.admin.NewPartitions(topic, total)
         self.admin.create_partitions([request], operation_timeout=ENGINE_TIMEOUT_S)[topic].result()
-        self._process.wait_until(f"{topic} has leaders", lambda: self.partition_count(topic) == total)
+        self._wait_for_leaders(topic, total)
+
+    def _wait_for_leaders(self, topic, count):
+        """Kafka's metadata names a leader before that broker accepts requests for the partition."""
+        self._process.wait_until(f"{topic} has leaders", lambda: self.partition_count(topic) == count)
+        with KafkaConnection(self.address) as connection:
+            client = BrokerClient(lambda: connection)
+            self._process.wait_until(f"{topic} accepts requests",
+                                     lambda: all(client.list_offset(topic, LATEST, partition=each)[0] == 0 for each in range(count)))
 
     def delete_topic(self, topic):
         self.admin.delete_topics([topic], operation_timeout=ENGINE_TIMEOUT_S)[topic].result()
