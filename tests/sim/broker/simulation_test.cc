@@ -92,12 +92,14 @@ constexpr uint64_t kSeedsThatFoundSomething[] = {
     46088209,   // a node created its replica only after the replication factor had been lowered
     46090174,   // a removed replica reported a term that never had a leader, and the other nodes ignored the real leader for good
     56147133,   // the only voter after a recovery had a program that was too old
+    78887672,   // a voter was decommissioned before the failure of another was detected, and the metadata lost its quorum
     96087772,   // a damaged node with an old version was never upgraded, so it never learned of its removal
     116087598,  // on slow disks every Commit timed out, and the retries kept the partition overloaded
     116087825,  // the final reads timed out at removed nodes
     116147192,  // a copy ended in a gap, and after a restart the auditor waited for its upload
     116147229,  // with a block for each batch, two footers were larger than the cache
     116087870,  // a slow disk needed over ten minutes for objects of one batch each
+    118887559,  // a topic waited for five replicas on four nodes
 };
 
 class SeedTest : public testing::TestWithParam<uint64_t> {};

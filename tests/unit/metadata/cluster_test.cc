@@ -329,6 +329,19 @@ TEST_F(SeatsTest, EvenTheLeaderCanGo) {
   EXPECT_EQ(CreateTopicCalled("orders"), "OK");
 }
 
+TEST_F(SeatsTest, ADecommissionWaitsForAVoterWhoseFailureIsNotDetectedYet) {
+  Found(3);
+  ASSERT_EQ(WaitForLeader(), 1u);
+  Kill(3);
+  ASSERT_EQ(Mode(2, NodeMode::kDecommissioning), "OK");
+  Ticks(200);
+  ASSERT_EQ(Leader(), 1u);
+  EXPECT_EQ(Members(), "voters 1,2,3");
+  Restart(3);
+  Ticks(100);
+  EXPECT_EQ(Members(), "voters 1,3");
+}
+
 TEST_F(SeatsTest, ADeadVoterIsReplacedWhenSomebodyRemovesIt) {
   Found(3);
   Join(4);
