@@ -182,12 +182,7 @@ class Nemesis:
         wait_until("a node is told to leave", lambda: self._ask("DecommissionNode", request))
         self._last(0, 3)
         trouble = self._trouble()
-
-        def gone():
-            nodes = self._ask("ListNodes", cluster_pb2.ListNodesRequest()).nodes
-            return node_id not in [node.node_id for node in nodes]
-
-        wait_until(f"{self._names([victim])} has left", gone, 2 * PATIENCE_S)
+        self._wait_for_decommission(node_id)
         self._cluster.nodes = [node for node in self._cluster.nodes if node is not victim]
         code = victim.wait_for_its_end()
         if code != REMOVED:
@@ -195,6 +190,17 @@ class Nemesis:
         victim.wipe()
         self.replaced = True
         return f"{self._names([victim])} by {self._names([spare])}{trouble}"
+
+    def _wait_for_decommission(self, node_id):
+        """The partitions grow in number during a run, so the timeout applies to each step of progress."""
+        replica_counts = set()  # None: the node has left
+
+        def progressed():
+            nodes = self._ask("ListNodes", cluster_pb2.ListNodesRequest()).nodes
+            return {next((node.replica_count for node in nodes if node.node_id == node_id), None)} - replica_counts
+
+        while None not in replica_counts:
+            replica_counts |= wait_until(f"the decommission of node id {node_id} makes progress", progressed, 2 * PATIENCE_S)
 
     def clock_jump(self):
         """A wall clock is wrong for a while, and then right again at once."""
