@@ -140,7 +140,7 @@ TEST_F(RocksStoreTest, ATrimIsSweptWithoutWritingWhatLivesAgain) {
     }
   }
   EXPECT_TRUE(Eventually([&] { return TableBytes() < 7 * limits::kMiB; })) << TableBytes();
-  EXPECT_LT(store_->Counters().compacted_bytes, 3 * limits::kMiB);
+  EXPECT_LT(store_->Counters().compacted_bytes, limits::kMiB);
   Reopen();
   EXPECT_EQ(store_->Read(kGroup, LogIndex{401}, LogIndex{801}, {.bytes = limits::kGiB})->size(), 400U);
 }
