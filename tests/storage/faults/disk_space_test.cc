@@ -179,9 +179,14 @@ TEST_P(DiskSpaceTest, RowsOfGroupsThatWereDestroyedBeforeARestartAreFreed) {
     ASSERT_THAT(Write({.group = GroupId{1}, .state = {{.key = std::to_string(row), .value = Bytes(std::string(kInline, 's'))}}}), IsOk());
   }
   Restart();
-  const uint64_t syncs = store_->Syncs().syncs;
-  Destroy(1);
-  ASSERT_TRUE(WaitUntil([&] { return store_->Syncs().syncs == syncs + 2; })) << "the janitor's job is noted as done";
+  {
+    const BlockedCompactions blocked;  // or RocksDB may drop the rows by itself, before the restart
+    const uint64_t syncs = store_->Syncs().syncs;
+    Destroy(1);
+    ASSERT_TRUE(WaitUntil([&] { return store_->Syncs().syncs == syncs + 2; })) << "the janitor's job is noted as done";
+    files_->Freeze();
+  }
+  PowerCut();
   ASSERT_GT(DatabaseBytes(), 150 * kInline);
   options_.sweep_after = std::chrono::milliseconds(10);
   Restart();
