@@ -285,7 +285,7 @@ class LossTest(LockScene):
         watch = self.start(self.command("kv", "watch", self.root, "--from-revision", str(revision)))
         watch.line()
         lost.kill()
-        Operations(self.cluster).wait_until_dead(place.leader_node_id)
+        Operations(self.cluster).wait_until_dead(place.replicas[0].node_id)
         anew = ("--begin-anew", "--i-accept-data-loss")
         self.flotilla("partition", "unsafe-recover", f"system/coordinators/{place.partition}", *anew)
         new = self.acquire(self.session())

@@ -80,9 +80,11 @@ class LockScene(ClusterTest):
         return (via or self.via).client.produce.Produce(request, timeout=TIMEOUT_S).results[0]
 
     def coordinator_log(self):
-        request = admin_pb2.ListPartitionsRequest()
-        listed = self.via.client.admin.ListPartitions(request, timeout=TIMEOUT_S).partitions
-        partitions = [details for details in listed if details.topic.name == "coordinators"]
+        def known_partitions():
+            listed = self.via.client.admin.ListPartitions(admin_pb2.ListPartitionsRequest(), timeout=TIMEOUT_S).partitions
+            return [details for details in listed if details.topic.name == "coordinators"]
+
+        partitions = wait_until("the node has the metadata of the coordinators", known_partitions)
         return partitions[partition_of(self.root[1:].encode(), len(partitions))]
 
     def coordinator(self):
