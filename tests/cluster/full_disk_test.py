@@ -183,9 +183,17 @@ class FullDiskTest(ClusterTest):
         before = scanned()
         self.fill()
         ballasts = {disk: disk.ballast_bytes() for disk in self.disks}
-        # A compaction that began before the overwrites may still be scanning.
-        uncompacted = functools.partial(metric, self.cluster, "flotilla_partition_uncleaned_bytes", self.topic)
-        wait_until("compaction begins", lambda: self.fill() or (scanned() > before and uncompacted() < 60e6 / 5), timeout_s=120)
+
+        def compaction_has_begun():
+            self.fill()
+            uncompacted = metric(self.cluster, "flotilla_partition_uncleaned_bytes", self.topic)
+            # A compaction that began amid the overwrites may have left too few of them for another one. A tombstone makes it due.
+            if 60e6 / 5 <= uncompacted < 60e6 / 3 and table.pop(1, None):
+                wait_until("a key is deleted", lambda: not self.put(1).HasField("error"))
+            # One that began before the overwrites may still be scanning, and each leader has its own counter.
+            return uncompacted < 60e6 / 5 and scanned() not in (0, before)
+
+        wait_until("compaction begins", compaction_has_begun, timeout_s=120)
         wait_until("the space is reclaimed", lambda: max(map(disk_bytes, self.nodes)) < 1.2 * 60e6, timeout_s=120)
         self.assertTrue(flotilla(self.cluster, "scan", self.topic) == "".join(sorted(f"{key}\t{value}\n" for key, value in table.items())))
         for disk, size in ballasts.items():  # the refills took space that the nodes had freed
