@@ -54,8 +54,9 @@ class WaitingProposals {
       if (oldest.term >= last.term) return std::nullopt;
       return Pop(ProposalFate::kReplaced, {});
     }
-    // Those before the first were decided with an earlier span, or by TakeReplaced.
-    CHECK_GE(oldest.index, entries.front().index());
+    // Its index was applied while it was queued behind a proposal with a higher index, and so of an earlier term. The entry was not of a
+    // later term than that proposal, or it would have decided it: so it was not this proposal's.
+    if (oldest.index < entries.front().index()) return Pop(ProposalFate::kReplaced, {});
     const storage::EntryHeader& there = entries[oldest.index - entries.front().index()].header;
     return there.term == oldest.term ? Pop(ProposalFate::kApplied, there) : Pop(ProposalFate::kReplaced, {});
   }

@@ -55,6 +55,21 @@ TEST_F(WaitingProposalsTest, AnEntryOfALaterTermBeforeItDecidesToo) {
   EXPECT_THAT(Decide(LogIndex{5}, {4}), ElementsAre("1:replaced", "2:replaced", "3:applied"));
 }
 
+// The replica led terms 6 and 8, with a shorter log the second time. A later leader commits entries of term 4 instead.
+TEST_F(WaitingProposalsTest, AProposalWhoseIndexWasAppliedBehindAnOlderOneIsReplaced) {
+  Add(9, 6, 1);
+  Add(7, 8, 2);
+  EXPECT_THAT(Decide(LogIndex{7}, {4, 4}), ElementsAre());
+  EXPECT_THAT(Decide(LogIndex{9}, {4}), ElementsAre("1:replaced", "2:replaced"));
+}
+
+TEST_F(WaitingProposalsTest, AProposalThatASnapshotPassedBehindAnOlderOneIsReplaced) {
+  Add(9, 6, 1);
+  Add(7, 8, 2);
+  EXPECT_FALSE(waiting.TakeReplaced({Term{6}, LogIndex{8}}).has_value());
+  EXPECT_THAT(Decide(LogIndex{9}, {6}), ElementsAre("1:applied", "2:replaced"));
+}
+
 TEST_F(WaitingProposalsTest, ASnapshotLeavesThoseBeforeItUnknown) {
   Add(5, 2, 1);
   Add(9, 2, 2);
