@@ -28,8 +28,8 @@ class Client:
             options=[
                 ("grpc.use_local_subchannel_pool", 1),
                 ("grpc.initial_reconnect_backoff_ms", 50),
-                # In fact the connect timeout. A TLS handshake takes longer, and so does a busy node under a sanitizer.
-                ("grpc.min_reconnect_backoff_ms", 5000 if os.environ.get("FLOTILLA_SANITIZED") or environment.get("FLOTILLA_CA") else 50),
+                # In fact the connect timeout, which a node on a busy machine must not miss.
+                ("grpc.min_reconnect_backoff_ms", 5000),
                 ("grpc.max_reconnect_backoff_ms", 200),
                 ("grpc.enable_http_proxy", 0),
                 ("grpc.max_receive_message_length", 48 << 20),
