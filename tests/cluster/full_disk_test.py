@@ -49,6 +49,14 @@ class FullDiskTest(ClusterTest):
         request = produce_pb2.ProduceRequest(topic={"name": self.topic}, items=[item])
         return self.client.produce.Produce(request, timeout=TIMEOUT_S).results[0]
 
+    def fill_until_it_refuses_records(self):
+        """One fill may not be enough: a node may be deleting a WAL file or shrinking its ballast at that moment."""
+        for _ in range(4):  # too few records to reach the store's own limit, half of the reserve
+            self.fill()
+            if (result := self.put(1, VALUE)).HasField("error"):
+                break
+        self.assert_error(result.error, "DISK_FULL")
+
     def wait_until_it_takes_records(self):
         wait_until("records are taken again", lambda: not self.put(0, b"again").HasField("error"), timeout_s=60)
 
@@ -148,8 +156,7 @@ class FullDiskTest(ClusterTest):
         for key in range(40):
             self.assert_written(self.put(key, VALUE))
         wait_until("only live records remain", lambda: max(map(disk_bytes, self.nodes)) < 26 * MIB, timeout_s=60)
-        self.fill()
-        self.assert_error(self.put(0, VALUE).error, "DISK_FULL")
+        self.fill_until_it_refuses_records()
         for key in range(38):
             self.assert_written(self.put(key))
         self.wait_until_it_takes_records()
@@ -209,8 +216,7 @@ class FullDiskTest(ClusterTest):
     def test_a_conversion_without_space_for_the_key_index_is_reported_and_finishes_later(self):
         self.create_topic()
         self.assert_written(self.put(0, b"first"))
-        self.fill()
-        self.assert_error(self.put(0, VALUE).error, "DISK_FULL")
+        self.fill_until_it_refuses_records()
         flotilla(self.cluster, "topic", "alter", self.topic, "--set", "cleanup=compact", "--yes")
         wait_until("health says so", lambda: "CLEANING_STALLED" in problems(self.cluster))
         get = [cli(), "-b", self.cluster.addresses(), "get", self.topic, "0", "--timeout"]
