@@ -13,6 +13,7 @@
 #include "client/cli/secrets.h"
 #include "client/cli/signals.h"
 #include "deploy/service/grpc_tuning.h"
+#include "deploy/service/process_exit.h"
 
 namespace {
 
@@ -39,9 +40,7 @@ std::string ConfigDirectory() {
 
 std::string AskSecret(const std::string& question) { return flotilla::cli::AskTerminalForSecret(question, flotilla::cli::Interrupted); }
 
-}  // namespace
-
-int main(int argc, char** argv) {
+int Main(int argc, char** argv) {
   KeepStandardDescriptors();
   // What keeps a connection from coming about is told as an error of ours.
   setenv("GRPC_VERBOSITY", "NONE", /*overwrite=*/0);
@@ -75,3 +74,7 @@ int main(int argc, char** argv) {
   std::raise(SIGPIPE);
   return flotilla::cli::kExitFailed;  // who started this ignores the signal
 }
+
+}  // namespace
+
+int main(int argc, char** argv) { flotilla::ExitProcess(Main(argc, argv)); }

@@ -14,6 +14,7 @@
 
 #include "client/gateway/gateway.h"
 #include "deploy/service/grpc_tuning.h"
+#include "deploy/service/process_exit.h"
 #include "deploy/service/version.h"
 
 namespace flotilla::gateway {
@@ -130,4 +131,4 @@ int Main(int argc, char** argv) {
 }  // namespace flotilla::gateway
 
 // NOLINTNEXTLINE(bugprone-exception-escape): CLI11 throws while declaring flags only for a mistake of ours
-int main(int argc, char** argv) { return flotilla::gateway::Main(argc, argv); }
+int main(int argc, char** argv) { flotilla::ExitProcess(flotilla::gateway::Main(argc, argv)); }

@@ -19,7 +19,7 @@ flotilla_library(
 
 flotilla_library(
   flotilla_grpc_tuning
-  SOURCES grpc_tuning.cc
+  SOURCES grpc_tuning.cc process_exit.cc
   PRIVATE absl::synchronization gRPC::gpr glog::glog ${CMAKE_DL_LIBS})
 get_target_property(grpc_library_type gRPC::grpc TYPE)
 if(gRPC_VERSION MATCHES "^1\\.51\\." AND grpc_library_type STREQUAL "SHARED_LIBRARY")

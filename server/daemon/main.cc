@@ -16,6 +16,7 @@
 #include <string>
 #include <utility>
 
+#include "deploy/service/process_exit.h"
 #include "deploy/service/service_manager.h"
 #include "deploy/service/version.h"
 #include "server/config/load.h"
@@ -435,4 +436,4 @@ int Main(int argc, char** argv) {
 }  // namespace
 }  // namespace flotilla
 
-int main(int argc, char** argv) { return flotilla::Main(argc, argv); }
+int main(int argc, char** argv) { flotilla::ExitProcess(flotilla::Main(argc, argv)); }

@@ -106,6 +106,14 @@ class ConfigurationTest(unittest.TestCase):
         self.assertIn("cluster.name", done.stderr)
 
 
+class ExitTest(unittest.TestCase):
+    def test_programs_finalize_no_library_because_threads_of_grpc_may_still_use_it(self):
+        for program in (FLOTILLAD, FLOTILLA, pathlib.Path(FLOTILLAD).with_name("flotilla-gateway")):
+            with self.subTest(program):
+                traced = subprocess.run([program, "--version"], env={"LD_DEBUG": "files"}, capture_output=True, text=True, check=True)
+                self.assertEqual(set(re.findall(r"calling (init|fini): .*libcrypto", traced.stderr)), {"init"})
+
+
 class VersionTest(unittest.TestCase):
     def test_programs_and_packages_have_one_version(self):
         version = output(DEPLOY / "version.sh").strip()
