@@ -4,6 +4,7 @@
 
 #include <chrono>
 #include <filesystem>
+#include <future>
 #include <map>
 #include <memory>
 #include <set>
@@ -135,8 +136,14 @@ class ThreadedHostTest : public testing::Test, private Transport {
       }
     }
   }
+  // Waits for the hosts, so that on a slow machine ticks and retries do not pile up in their queues.
   void TickAll() {
-    for (auto& node : nodes_) node->executor.Post([&host = *node->host] { host.Tick(); });
+    for (auto& node : nodes_) {
+      const auto tick = std::make_shared<std::packaged_task<void()>>([&host = *node->host] { host.Tick(); });
+      const std::future<void> done = tick->get_future();
+      node->executor.Post([tick] { (*tick)(); });
+      done.wait();
+    }
   }
   // Asks every node: the one that leads takes it, the others refuse at once.
   void ProposeEverywhere(uint64_t group, uint64_t number) {
