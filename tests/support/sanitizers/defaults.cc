@@ -48,7 +48,9 @@ const char* __tsan_default_suppressions() {
          "called_from_lib:libyaml-cpp.so\n"  // RocksDB releases its shared_ptrs through this library's copy of the template
          "called_from_lib:libgrpc.so\n"
          "called_from_lib:libgrpc++.so\n"
+         "called_from_lib:libgpr.so\n"
          "called_from_lib:libabsl_status.so\n"
+         "called_from_lib:libabsl_time_zone.so\n"
          "called_from_lib:libprotobuf.so\n"
          "called_from_lib:librdkafka.so\n"  // it locks with C11's mutexes, which TSan does not see
          "race:flotilla::storage::Fault\n"
