@@ -52,6 +52,8 @@ const char* __tsan_default_suppressions() {
          "called_from_lib:libabsl_status.so\n"
          "called_from_lib:libabsl_time_zone.so\n"
          "called_from_lib:libprotobuf.so\n"
+         "called_from_lib:libcrypto.so\n"
+         "called_from_lib:libssl.so\n"
          "called_from_lib:librdkafka.so\n"  // it locks with C11's mutexes, which TSan does not see
          "race:flotilla::storage::Fault\n"
          "race:flotilla::storage::WalFile\n"
