@@ -21,7 +21,9 @@ def comparable(status, answer):
 
 class KarapaceTest(RegistryScene):
     def test_its_topic_is_served_and_continued(self):
-        self.flotilla("topic", "create", "_schemas", "--partitions", 1, "--set", "cleanup=compact")
+        # Karapace's tombstone names no id, so compaction would remove the only record of the last one.
+        self.flotilla("topic", "create", "_schemas", "--partitions", 1, "--set", "cleanup=compact",
+                      "--set", "compaction_lag_ms_min=3600000")
         said(self.run_cli("produce", "_schemas", HERE / "karapace/records.jsonl", "--jsonl"))
 
         for call in map(json.loads, (HERE / "karapace/answers.jsonl").read_text().splitlines()):
