@@ -1,4 +1,5 @@
 """`flotilla produce`, as a program that writes for long: outages, suspensions and new partitions meanwhile."""
+import re
 import signal
 import subprocess
 import time
@@ -77,10 +78,13 @@ class ProducersTest(ClusterTest):
         _, said = producer.communicate(timeout=PATIENCE_S)
         found = [int(value) for value in self.client.values(self.topic)]
         self.assertEqual(found, sorted(set(found)), said)
-        lost = set(range(len(written_at))) - set(found)
-        self.assertTrue(lost, "the outage was shorter than the records' time")
+        # A record that timed out in flight may be appended all the same, so only the report tells which ones failed.
+        ranges = re.findall(r"line (\d+)(?: to (\d+))?", said)
+        failed = {index for first, last in ranges for index in range(int(first) - 1, int(last or first))}
+        self.assertTrue(failed, f"no record timed out: {said}")
+        self.assertEqual(failed.union(found), set(range(len(written_at))), said)
         # The producer needs a moment to find the new leader.
-        self.assertGreater(over - written_at[max(lost)], 10, said)
+        self.assertGreater(over - written_at[max(failed)], 10, said)
 
     def test_added_partitions_are_used_and_keys_keep_their_order(self):
         self.create_topic(partitions=1)
