@@ -95,7 +95,7 @@ class OneIsLeftTest(ClusterTest):
         wait_until("three vote", lambda: len(op.voters()) == 3)
         for partition in range(2):
             wait_until("three replicas", lambda: len(op.replicas(self.topic, partition)) == 3)
-            op.wait_until_settled(self.topic, partition)
+        op.wait_until_settled(self.topic)
         self.assert_written(fresh[0].client.write(self.topic, b"new"))
         # It is a cluster like any other: without the one that was left it goes on.
         left.kill()

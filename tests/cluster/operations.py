@@ -164,7 +164,7 @@ class Operations:
         moves = self.client().admin.ListMoves(admin_pb2.ListMovesRequest(**request), timeout=TIMEOUT_S).moves
         return [move for move in moves if topic in (None, move.partition.topic.name)]
 
-    def wait_until_settled(self, topic=None, timeout_s=3 * PATIENCE_S):
+    def wait_until_settled(self, topic=None, *, timeout_s=3 * PATIENCE_S):
         def settled():
             return not self.moves(topic)
 
