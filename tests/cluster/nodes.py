@@ -22,7 +22,7 @@ import grpc
 sys.path.append(str(pathlib.Path(__file__).resolve().parent.parent / "support"))
 
 from calls import Client
-from flotilla.v1 import cluster_pb2
+from flotilla.v1 import admin_pb2, cluster_pb2
 from ports import free_ports
 from processes import PATIENCE_S, SANITIZED, NodeProcess, Place, check_for_sanitizer_reports, spawn  # noqa: F401 (also for the tests)
 
@@ -182,6 +182,8 @@ class Cluster:
         info = node.client.cluster.GetServerInfo(cluster_pb2.GetServerInfoRequest(), timeout=2)
         # A node that has just started tells its health before it serves anything else.
         node.client.cluster.GetMetadata(cluster_pb2.GetMetadataRequest(), timeout=2)
+        # After a restart GetMetadata may respond from stale metadata. ListTopics waits until the node has synced with the controller.
+        node.client.admin.ListTopics(admin_pb2.ListTopicsRequest(page_size=1), timeout=2)
         return (
             health.controller_node_id != 0
             and health.nodes_alive >= len(self.nodes)
