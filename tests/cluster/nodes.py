@@ -153,7 +153,9 @@ class Cluster:
         self.wait_until_healthy()
 
     def init(self):
-        return self.nodes[0].client.cluster.InitCluster(cluster_pb2.InitClusterRequest(), timeout=PATIENCE_S)
+        """Retries, because on a busy machine a TLS handshake with a seed can exceed the connect timeout."""
+        request = cluster_pb2.InitClusterRequest()
+        return wait_until("the cluster is initialized", lambda: self.nodes[0].client.cluster.InitCluster(request, timeout=PATIENCE_S))
 
     def close(self):
         with contextlib.ExitStack() as closing:  # all of them, whatever one says
