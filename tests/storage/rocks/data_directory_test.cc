@@ -108,10 +108,16 @@ TEST_F(DataDirectoryTest, WithoutPermissionTheErrorNamesThePath) {
   const Status refused = DataDirectory::Open(scratch_ / "missing/data", {}).status();
   EXPECT_EQ(refused.reason(), Reason::kDirectoryUnusable);
   EXPECT_THAT(std::string(refused.message()), HasSubstr("missing/data"));
-  if (::geteuid() == 0) GTEST_SKIP() << "root may write everywhere";
+  ASSERT_EQ(::unlink((path_ + "/LOCK").c_str()), 0);
   ASSERT_EQ(::chmod(path_.c_str(), 0500), 0);
-  ::unlink((path_ + "/LOCK").c_str());
-  EXPECT_EQ(Open().status().reason(), Reason::kDirectoryUnusable);
+  constexpr uid_t kNobody = 65534;
+  const uid_t user = ::geteuid();
+  ASSERT_EQ(::seteuid(user == 0 ? kNobody : user), 0);  // root may write everywhere
+  const Status denied = Open().status();
+  ASSERT_EQ(::seteuid(user), 0);
+  ASSERT_EQ(::chmod(path_.c_str(), 0700), 0);
+  EXPECT_EQ(denied.reason(), Reason::kDirectoryUnusable);
+  EXPECT_THAT(std::string(denied.message()), HasSubstr(path_));
 }
 
 TEST_F(DataDirectoryTest, ALineBreakInAnIdIsRefused) {
