@@ -31,7 +31,7 @@ import machines as machinery
 from final_read import read_from_every_replica
 from ledger import Anomaly
 from nemesis import ANYWHERE, DISK_RESERVE_BYTES, WITH_CLOCKS, WITH_MACHINES, Nemesis
-from nodes import Cluster, Place, wait_until
+from nodes import Cluster, Place
 from secured import Secured
 from season import Season, show
 from summary import Round, Summary
@@ -99,8 +99,7 @@ class Torture:
         self._cluster = Cluster(self._options.nodes, unused=1, settings=settings, places=places)
         self._nemesis = Nemesis(self._cluster, self._machines, self._random, {})
         self._cluster.start()
-        # Seeds that were asked before they listened count as silent for a moment.
-        wait_until("the cluster is founded", self._cluster.init)
+        self._cluster.init()
         if secured:
             secured.enable(self._cluster)
         self._nemesis.wait_until_healthy()
