@@ -299,13 +299,13 @@ tests:
       - {eval_time: 65m, alertname: FlotillaStorageFailed}
 
   - name: a certificate is renewed in time, and nodes without one have nothing to renew
-    interval: 1d
+    interval: 1m
     input_series:
-      - {series: 'flotilla_certificate_end_timestamp_seconds{instance="a", port="client"}', values: "3456000x20"}
+      - {series: 'flotilla_certificate_end_timestamp_seconds{instance="a", port="client"}', values: "2592600x20"}
       - {series: 'flotilla_certificate_end_timestamp_seconds{instance="b", port="client"}', values: "0x20"}
     alert_rule_test:
-      - {eval_time: 9d, alertname: FlotillaCertificateEnds}
-      - eval_time: 11d
+      - {eval_time: 9m, alertname: FlotillaCertificateEnds}
+      - eval_time: 11m
         alertname: FlotillaCertificateEnds
         exp_alerts:
           - exp_labels: {severity: warning, instance: a, port: client}
