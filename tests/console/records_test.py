@@ -11,6 +11,7 @@ from selenium.webdriver.common.keys import Keys
 
 OFFSET, KEY, VALUE = 2, 3, 4  # columns
 MARKUP = '<img src=x onerror="document.title=1"><script>document.title=1</script>'
+STALE = "This data is out of date"  # this banner shifts the page, so a click can miss while it appears or disappears
 
 
 def binary(data):
@@ -213,10 +214,12 @@ class RecordsTest(ConsoleScene):
         finally:
             self.nodes[0].resume()
         gateway.stop()
+        browser.see(STALE)
         browser.click("Continue")
         browser.see("The request failed")
         self.assertNotIn("No record matches", browser.text())
         gateway.start()
+        browser.see_no(STALE)
         browser.click("Try again")
         browser.see("Search complete", "No record matches")
 
@@ -232,6 +235,7 @@ class RecordsTest(ConsoleScene):
         self.produce("while down")
         gateway.start()
         browser.see("2 new records")
+        browser.see_no(STALE)
         browser.click("Live tail")
         self.produce("while paused")
         browser.click("Live tail")
