@@ -17,6 +17,7 @@ if(TARGET flotillad AND TARGET flotilla_cli)
       abuse_first_scenes
       SCRIPT cancel_test.py
       ARGUMENTS CancelTest.test_calls_that_are_reset_as_soon_as_they_begin CancelTest.test_calls_that_are_reset_with_their_request
+                CancelTest.test_calls_that_arrive_expired_count_as_resets
       LABEL cluster
       TIMEOUT 120
       ENVIRONMENT ${environment})

@@ -95,6 +95,18 @@ class CancelTest(AbuseTest):
         headers = http2.call_headers("/flotilla.v1.ProduceService/Produce") + http2.literal("grpc-timeout", "1n")
         self.flood_in_waves(2, headers=headers)
 
+    def test_calls_that_arrive_expired_count_as_resets(self):
+        """A connection is closed after 100 reset calls, and only after 1,000 that expired on the node."""
+        headers = http2.call_headers("/flotilla.v1.ProduceService/Produce") + http2.literal("grpc-timeout", "0n")
+        before = self.metric("flotilla_connections_broken_off_total", port="client")
+        (connection,) = self.attack(1)
+        connection.send(b"".join(http2.frame(http2.HEADERS, http2.END_HEADERS, 2 * call + 1, headers) for call in range(300)))
+        wait_until("it is closed", lambda: self.metric("flotilla_connections_broken_off_total", port="client") > before)
+        self.assert_honest_was_served(longest_s=5)
+
+    def test_health_checks_that_are_reset(self):
+        self.flood_in_waves(2, headers=http2.call_headers("/grpc.health.v1.Health/Check"))
+
     def test_calls_of_a_method_that_nobody_serves(self):
         self.flood_in_waves(2, headers=http2.call_headers("/nobody.Serves/This"))
 

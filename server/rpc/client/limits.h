@@ -52,6 +52,7 @@ inline constexpr size_t kEmptyCallsMax = 100;
 inline constexpr size_t kFloodEmptyCalls = 2'000;
 inline constexpr size_t kEmptyCallsMaxInFlood = 10;
 // What a client gave up because its time was over looks the same, and is our fault when the node is overloaded: ten count as one.
+// A call that had already expired when it arrived counts in full.
 inline constexpr size_t kLateCallsPerEmptyCall = 10;
 // Calls at a node at a time, long polls and streams among them: some 20 KiB each.
 inline constexpr size_t kCallsMax = 32'768;

@@ -7,18 +7,17 @@
 
 #include <algorithm>
 #include <atomic>
-#include <chrono>
 #include <optional>
 
 #include "server/rpc/client/reactors.h"
+#include "server/rpc/guard/intake.h"
 #include "server/rpc/ordered_reactor.h"
 
 namespace flotilla::rpc::client {
 
 class OneRequest : public OrderedServerReactor {
  protected:
-  OneRequest(Edge& edge, const grpc::CallbackServerContext& context)
-      : edge_(edge), mark_(edge, context.peer()), deadline_(context.deadline()) {}
+  OneRequest(Edge& edge, const grpc::CallbackServerContext& context) : edge_(edge), mark_(edge, context.peer()), grpc_context_(context) {}
   ~OneRequest() override = default;
 
   // At most once, on the thread that received the call: one of the two below follows.
@@ -59,7 +58,7 @@ class OneRequest : public OrderedServerReactor {
     edge_.uploads.End(upload_);
     if (stage_.exchange(Stage::kReceived) == Stage::kCutOff) return;
     if (!ok) {
-      mark_.NoRequest(deadline_ <= std::chrono::system_clock::now());
+      mark_.NoRequest(Intake::ExpiredHere(grpc_context_));
       return OnNoRequest(Status(Reason::kCorruptMessage, "the call ended without a request; send one"));
     }
     if (HasFurther()) {
@@ -93,7 +92,7 @@ class OneRequest : public OrderedServerReactor {
 
   ClientWaits::Row upload_{[this] { CutOff(); }};
   CallMark mark_;
-  const std::chrono::system_clock::time_point deadline_;  // of gRPC's clock
+  const grpc::CallbackServerContext& grpc_context_;  // valid until WhenDone
   grpc::ByteBuffer request_;
   std::atomic<Stage> stage_{Stage::kReceiving};
   std::atomic<MonotonicTime> reading_since_{MonotonicTime{}};  // of a further request; nothing: none is read

@@ -14,6 +14,7 @@
 #include "server/rpc/client/call_input.h"
 #include "server/rpc/client/reactors.h"
 #include "server/rpc/grpc_status.h"
+#include "server/rpc/guard/intake.h"
 #include "server/rpc/ordered_reactor.h"
 
 namespace flotilla::rpc::client {
@@ -67,7 +68,7 @@ class ProduceStream final : public OrderedServerReactor, public broker::ProduceS
   void WhenRead(bool ok) override {
     reading_since_ = MonotonicTime{};
     if (!ok) {  // the client has said all that it wanted to
-      if (!heard_) mark_.NoRequest(context_->deadline() <= std::chrono::system_clock::now());
+      if (!heard_) mark_.NoRequest(Intake::ExpiredHere(*context_));
       mark_.NoFurtherRequest();
       return EndReading({});
     }

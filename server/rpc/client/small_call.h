@@ -6,7 +6,7 @@
 
 #include <grpcpp/support/status.h>
 
-#include <chrono>
+#include <atomic>
 #include <optional>
 #include <utility>
 
@@ -15,6 +15,7 @@
 #include "server/rpc/client/call_input.h"
 #include "server/rpc/client/reactors.h"
 #include "server/rpc/grpc_status.h"
+#include "server/rpc/guard/intake.h"
 #include "server/rpc/ordered_reactor.h"
 
 namespace flotilla::rpc::client {
@@ -32,6 +33,7 @@ class SmallCall : public OrderedServerReactor, public LongCall {
     const size_t bytes = ok ? request_.Length() : 0;
     Status taken;
     if (ok) {
+      counted_ = true;
       counters_.Received(bytes);
       taken = bytes > kRequestBytesMax ? TooLarge(bytes) : Take(request_);
       request_.Clear();
@@ -42,6 +44,7 @@ class SmallCall : public OrderedServerReactor, public LongCall {
     edge_.executor.Post([this, ok] { Written(ok); });
   }
   void WhenCancelled() final {
+    CountIfEmpty();  // on this thread, because the executor falls behind in a flood
     edge_.executor.Post([this] { End(Status(Reason::kCancelled, "the client disconnected or its deadline passed")); });
   }
   void WhenDone() final {
@@ -142,12 +145,16 @@ class SmallCall : public OrderedServerReactor, public LongCall {
     }
     if (!end_) Read();
   }
+  // Any thread. A reset call shows as a cancellation, as a failed read, or as both.
+  void CountIfEmpty() {
+    if (!counted_.exchange(true)) edge_.connections.NoRequest(mark_.connection(), Intake::ExpiredHere(*context_));
+  }
   void Received(bool ok, size_t bytes, const Status& taken) {
     if (ok) {
       heard_ = true;
       mark_.RequestArrived(bytes);
-    } else if (!heard_ && !end_) {
-      mark_.NoRequest(context_->deadline() <= std::chrono::system_clock::now());
+    } else if (!end_) {
+      CountIfEmpty();
     }
     if (!ok || kind_ != Kind::kTalk) mark_.NoFurtherRequest();
     if (end_) return;
@@ -174,6 +181,7 @@ class SmallCall : public OrderedServerReactor, public LongCall {
   grpc::CallbackServerContext* const context_;
   const std::unique_ptr<security::CallContext> call_context_;
   CallMark mark_;
+  std::atomic<bool> counted_{false};  // on its connection, as a call with or without a request
   ClientWaits::Row upload_{[this] { WaitedTooLong(); }};
   grpc::ByteBuffer request_;
   grpc::ByteBuffer response_;

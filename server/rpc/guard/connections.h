@@ -73,13 +73,13 @@ class Connections {
   Row& Enter(const std::string& peer);
   static void Leave(Row& row) { row.calls_.fetch_sub(1, std::memory_order_release); }
   void RequestArrived(Row& row, size_t bytes);
-  // The call ended before there was a whole one. `late`: its time was over.
+  // The call ended before there was a whole one. `late`: its deadline passed after it arrived.
   void NoRequest(Row& row, bool late);
   // Once for each call, at the latest when it leaves: it takes no (further) request. `whole`: its last one has arrived.
   static void ReceivingEnded(Row& row, bool whole);
   size_t count() const;
-  // Calls that gRPC has taken off all connections and not handed over yet; the intake counts them. Shared with readers, which may come
-  // late.
+  // Calls that gRPC has taken off all connections and not handed over yet, or only after their deadline; the intake counts them. Shared
+  // with readers, which may come late.
   const std::shared_ptr<std::atomic<int>>& calls_waiting() const { return calls_waiting_; }
   // The connection with this descriptor, which is open.
   void BreakOff(int fd) {

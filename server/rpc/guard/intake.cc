@@ -50,12 +50,16 @@ class Intake::Context final : public grpc::CallbackServerContext {
   explicit Context(Intake& intake) : intake_(intake) {}
   ~Context() override { Took(); }
 
+  bool HasExpired() const { return deadline() <= std::chrono::system_clock::now(); }
+  bool ArrivedExpired() const { return deadline() <= arrived_; }
+
   void Took() {
     if (!std::exchange(taken_, true)) intake_.connections_.calls_waiting()->fetch_sub(1, std::memory_order_relaxed);
   }
 
  private:
   Intake& intake_;
+  const std::chrono::system_clock::time_point arrived_ = std::chrono::system_clock::now();  // the clock of gRPC's deadlines
   bool taken_ = false;
 };
 
@@ -68,7 +72,13 @@ void Intake::Guard(Connections& connections, size_t burst_calls_max, grpc::Serve
 
 void Intake::Took(grpc::CallbackServerContext* context) {
   NoteHandOver();
-  static_cast<Context*>(context)->Took();
+  auto& call = static_cast<Context&>(*context);
+  if (!call.HasExpired()) call.Took();
+}
+
+bool Intake::ExpiredHere(const grpc::CallbackServerContext& context) {
+  const auto& call = static_cast<const Context&>(context);
+  return call.HasExpired() && !call.ArrivedExpired();
 }
 
 void Intake::Arrive() {

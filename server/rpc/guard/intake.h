@@ -25,8 +25,11 @@ class Intake final : public grpc::ContextAllocator, private grpc::CallbackGeneri
   static void Guard(Connections& connections, size_t burst_calls_max, grpc::ServerBuilder* builder,
                     grpc::CallbackGenericService* by_name = nullptr);
 
-  // For registered services: reports that this thread has dispatched the context's call.
+  // For registered services: reports that this thread has dispatched the context's call. A call whose deadline has passed counts as
+  // waiting until it is destroyed: gRPC cancels such calls more slowly than it reads them, and each holds about 30 KiB until then.
   static void Took(grpc::CallbackServerContext* context);
+  // For registered services: whether the call's deadline passed after it arrived, so that an overloaded node may be the cause.
+  static bool ExpiredHere(const grpc::CallbackServerContext& context);
 
  private:
   class Context;
