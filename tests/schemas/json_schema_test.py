@@ -132,7 +132,8 @@ def with_any_of(schema):
         return [with_any_of(item) for item in schema]
     if not isinstance(schema, dict):
         return schema
-    relaxed = {key: value if key in ("not", "if") else with_any_of(value) for key, value in schema.items()}
+    strict = ["not", "if"] + ["contains"] * ("maxContains" in schema)
+    relaxed = {key: value if key in strict else with_any_of(value) for key, value in schema.items()}
     if "oneOf" in relaxed:
         relaxed["allOf"] = [*relaxed.get("allOf", []), {"anyOf": relaxed.pop("oneOf")}]
     return relaxed

@@ -1,8 +1,10 @@
 // Whether one JSON Schema accepts every value that another does.
 //
 // The writer is a conjunction of subschemas. Its alternatives are split into cases, and each case into its types. For each of those, every
-// keyword of the reader must follow from a keyword of the writer. As in Confluent's registry, the reader's oneOf counts as anyOf.
+// keyword of the reader must follow from a keyword of the writer. As in Confluent's registry, the reader's oneOf counts as anyOf, and
+// it may require a property that has a default. A strict comparison makes neither allowance.
 #include <algorithm>
+#include <tuple>
 #include <utility>
 
 #include "client/schemas/json/json_rules.h"
@@ -64,7 +66,7 @@ class JsonComparison {
     if (reader == nullptr || writer.types == 0) return true;
     gave_up = gave_up || depth_ == kRecursionMax;
     if (!Spend(16 + writer.parts.size() + 2 * writer.decided.size())) return false;
-    const auto [claim, is_new] = claims_.emplace(reader, writer);
+    const auto [claim, is_new] = claims_.emplace(reader, strict_, writer);
     if (!is_new) return true;
     const size_t earlier_claims = claim_order_.size();
     claim_order_.push_back(claim);
@@ -236,7 +238,7 @@ class JsonComparison {
       if (!Spend(1 + name.size() / 256)) return false;
       // As in Confluent's registry, a consumer is expected to use the default.
       const auto declared = reader.properties.find(name);
-      if (declared != reader.properties.end() && declared->second->source->contains("default")) continue;
+      if (!strict_ && declared != reader.properties.end() && declared->second->source->contains("default")) continue;
       if (AnyPart(writer, [&name](const JsonRules& part) { return part.required.contains(name); })) continue;
       return problem.Set("the reader requires it, and the writer does not") || problem.In(name);
     }
@@ -253,7 +255,24 @@ class JsonComparison {
     return AcceptsCount(reader, writer, &JsonRules::property_count, "Properties");
   }
 
-  bool AreEqual(const JsonRules* a, const JsonRules* b) { return Accepts(a, {b}) && Accepts(b, {a}); }
+  // For a subschema whose match can make a value invalid: that of "not", of "if", and of "contains" with a maximum.
+  bool AcceptsStrictly(const JsonRules* reader, const JsonRules* writer, unsigned types = kAllJsonTypes) {
+    const bool was_strict = std::exchange(strict_, true);
+    const bool accepts = Accepts(reader, {writer}, types);
+    strict_ = was_strict;
+    return accepts;
+  }
+
+  bool AreEqual(const JsonRules* a, const JsonRules* b) { return AcceptsStrictly(a, b) && AcceptsStrictly(b, a); }
+
+  // Proved if only one alternative allows the writer's type, or if the writer has the same oneOf.
+  bool MatchesAtMostOne(const RulesList& alternatives, const Conjunction& writer) {
+    if (!Spend(alternatives.size())) return false;
+    const auto allows_type = [&](const JsonRules* alternative) { return (alternative->types & writer.types) != 0; };
+    const auto are_equal = [this](const JsonRules* a, const JsonRules* b) { return AreEqual(a, b); };
+    return std::ranges::count_if(alternatives, allows_type) <= 1 ||
+           AnyPart(writer, [&](const JsonRules& part) { return std::ranges::equal(part.one_of, alternatives, are_equal); });
+  }
 
   // Of the alternatives that allow the writer's type, the problem of the last is kept.
   bool AcceptsAlternative(const RulesList& alternatives, const Conjunction& writer) {
@@ -270,8 +289,9 @@ class JsonComparison {
   bool AcceptsCombinations(const JsonRules& reader, const Conjunction& writer) {
     if (!std::ranges::all_of(reader.all_of, [&](const JsonRules* part) { return Accepts(part, writer); })) return false;
     if (!AcceptsAlternative(reader.any_of, writer) || !AcceptsAlternative(reader.one_of, writer)) return false;
+    if (strict_ && !MatchesAtMostOne(reader.one_of, writer)) return Stricter("oneOf");
     const auto excludes = [&](const JsonRules& part) {
-      return part.negated != nullptr && Accepts(part.negated, {reader.negated}, writer.types);
+      return part.negated != nullptr && AcceptsStrictly(part.negated, reader.negated, writer.types);
     };
     if (reader.negated != nullptr && (reader.negated->types & writer.types) != 0 && !AnyPart(writer, excludes)) return Stricter("not");
     if (reader.condition == nullptr) return true;
@@ -282,10 +302,11 @@ class JsonComparison {
     return AnyPart(writer, decides_alike) || (Accepts(reader.then, writer) && Accepts(reader.otherwise, writer)) || Stricter("if");
   }
 
-  using Claims = std::set<std::pair<const JsonRules*, Conjunction>>;
+  using Claims = std::set<std::tuple<const JsonRules*, bool /*strict*/, Conjunction>>;
 
   Budget& budget_;
   size_t depth_ = 0;
+  bool strict_ = false;
   Claims claims_;
   std::vector<Claims::iterator> claim_order_;
 };

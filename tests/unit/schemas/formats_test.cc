@@ -215,6 +215,25 @@ TEST(JsonSchemaTest, UnevaluatedPropertiesCloseAnObject) {
   EXPECT_THAT(Incompatibility(Format::kJson, combined(""), combined(R"("a":{})")), HasSubstr("cannot be compared"));
 }
 
+// The registry's allowances let `narrow` read `wide`, although it accepts fewer values.
+void ExpectNoAllowanceWhereAMatchRejects(const std::string& narrow, const std::string& wide) {
+  EXPECT_EQ(Incompatibility(Format::kJson, narrow, wide), "");
+  for (const char* prefix : {R"({"not":)", R"({"then":false,"if":)", R"({"maxContains":1,"contains":)"}) {
+    SCOPED_TRACE(prefix);
+    const std::string writer = prefix + narrow + "}";
+    EXPECT_THAT(Incompatibility(Format::kJson, prefix + wide + "}", writer), HasSubstr("stricter than the writer's"));
+    EXPECT_EQ(Incompatibility(Format::kJson, writer, writer), "");
+  }
+}
+
+TEST(JsonSchemaTest, OneOfIsNotAnyOfWhereAMatchRejects) {
+  ExpectNoAllowanceWhereAMatchRejects(R"({"oneOf":[{"minimum":0},{"maximum":5}]})", R"({"anyOf":[{"minimum":0},{"maximum":5}]})");
+}
+
+TEST(JsonSchemaTest, ADefaultDoesNotSatisfyRequiredWhereAMatchRejects) {
+  ExpectNoAllowanceWhereAMatchRejects(R"({"properties":{"a":{"default":1}},"required":["a"]})", R"({"properties":{"a":{"default":1}}})");
+}
+
 TEST(JsonSchemaTest, RecursiveSchemasAreCompared) {
   const auto tree = [](const std::string& type) {
     return R"({"type":"object","properties":{"children":{"type":"array","items":{"$ref":"#"}},"n":{"type":")" + type + "\"}}}";
