@@ -77,6 +77,11 @@ def _run(*command, **options):
         raise RuntimeError(f"{' '.join(map(str, command))}: {done.stderr.strip()}")
 
 
+def _use_cubic(ip, device):
+    """Debian's default, whatever the host has: BBR can keep the rate of a throttled link long after the throttle has ended."""
+    _run(*ip, "route", "replace", f"{_NET}.0/24", "dev", device, "congctl", "cubic")
+
+
 class Machine(Place):
     """One node's surroundings."""
 
@@ -93,6 +98,7 @@ class Machine(Place):
         _run(*inside, "addr", "add", f"{self.host}/24", "dev", "eth0")
         for device in ("lo", "eth0"):
             _run(*inside, "link", "set", device, "up")
+        _use_cubic(inside, "eth0")
         self._disk = directory / f"disk{number}"
         self._disk.mkdir()
         image = directory / f"disk{number}.img"
@@ -140,6 +146,7 @@ class Machines:
         _run("ip", "link", "add", "br0", "type", "bridge", "forward_delay", "0")
         _run("ip", "addr", "add", f"{_NET}.{_CLIENTS}/24", "dev", "br0")
         _run("ip", "link", "set", "br0", "up")
+        _use_cubic(["ip"], "br0")
         _run("nft", "-f", "-", input=_RULES)
         self.places = [Machine(directory, number) for number in range(1, count + 1)]
 
