@@ -161,6 +161,7 @@ class FollowingTest(TwoSites):
     def test_wrong_command_lines(self):
         east, west = self.address(self.east), self.address(self.west)
         nobody = f"127.0.0.1:{free_ports(1)[0]}"
+        timeout = f"{PATIENCE_S * 100:.0f}ms"  # also limits the calls to the cluster that is up
         for arguments, status, message in [
             (f"run --from {east} --to {east}", 2, "same cluster"),
             (f"run --from {east} --to wset", 4, "no profile 'wset'"),
@@ -169,7 +170,7 @@ class FollowingTest(TwoSites):
             (f"run --from {east} --to {west} --rate fast", 2, "--rate"),
             (f"run --from {east} --to {west} --metrics-listen {west}", 5, "--metrics-listen"),
             (f"run --from {east} --to {west} --topics typo --until-end", 4, "typo; check --topics, and that --from and --to"),
-            (f"run --from {nobody} --to {west} --until-end --timeout 1s", 3, "hint: check --from"),
+            (f"run --from {nobody} --to {west} --until-end --timeout {timeout}", 3, "hint: check --from"),
             (f"status --to {nobody} --timeout 1s", 3, "hint: check --to"),
             (f"promote --to {west} --topics typo --yes", 4, "no copy"),
             (f"resolve --to {west} --topics typo --failback", 2, "needs --from"),

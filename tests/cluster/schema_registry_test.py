@@ -6,7 +6,7 @@ import select
 import time
 
 from http_api_test import port_of
-from nodes import PATIENCE_S, wait_until
+from nodes import PATIENCE_S, SANITIZED, wait_until
 from scene import main
 from schema_scene import INCOMPATIBLE_ORDER, JSON_ORDER, ORDER, ORDER_FIELDS, ORDER_WITH_NOTE, PROTOBUF_ORDER, REGISTRY_JSON, SchemaScene
 from schema_scene import avro, json_schema, protobuf, quoted
@@ -307,11 +307,12 @@ class SchemaRegistryTest(SchemaScene):
             return json_schema(anyOf=[{"type": "integer", "minimum": number, "maximum": number} for number in numbers])
 
         gateway = self.empty_registry()
-        self.register("wide", ranges(range(15_000)), at=gateway)
+        alternatives = 3_000 if SANITIZED else 15_000  # the comparison must end within the registry's request timeout
+        self.register("wide", ranges(range(alternatives)), at=gateway)
         before = cpu_seconds(gateway)
         comparison = self.new_connection(port_of(gateway))
         self.addCleanup(comparison.close)
-        comparison.request("POST", "/subjects/wide/versions", json.dumps(ranges(range(15_000, -1, -1))), REGISTRY_JSON)
+        comparison.request("POST", "/subjects/wide/versions", json.dumps(ranges(range(alternatives, -1, -1))), REGISTRY_JSON)
         wait_until("the comparison runs", lambda: cpu_seconds(gateway) > before + 0.2)
         self.ok(self.call("ClusterService/GetHealth", port=port_of(gateway)))
         self.assertEqual(self.ask("GET", "/subjects", at=gateway), ["wide"])
