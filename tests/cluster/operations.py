@@ -99,10 +99,6 @@ class Operations:
         dead = metadata_pb2.NODE_STATE_DEAD
         return wait_until(f"node {node_id} is seen to be dead", lambda: self.nodes()[node_id].state == dead)
 
-    def wait_until_nobody_is_dead(self):
-        dead = metadata_pb2.NODE_STATE_DEAD
-        return wait_until("no node counts as dead", lambda: all(node.state != dead for node in self.nodes().values()))
-
     def voters(self):
         """Ids of those who vote on the metadata."""
         quorum = self.client().cluster.GetQuorum(cluster_pb2.GetQuorumRequest(), timeout=TIMEOUT_S)

@@ -7,6 +7,7 @@ import os
 import random
 import time
 
+import grpc
 from flotilla.v1 import admin_pb2
 from load import Load
 from nodes import PATIENCE_S, Cluster, wait_until
@@ -57,13 +58,24 @@ class UpheavalTest(ClusterTest):
         found = wait_until(f"there is a {who}", ids[who])
         return wait_until(f"the {who} runs", lambda: self.cluster.node_with_id(found))
 
+    def start_move(self, source, target):
+        """The target may just have restarted. Until its first heartbeat arrives, it can be declared dead at any moment."""
+
+        def accepted():
+            try:
+                return self.op.move(self.topic, from_=source, to=target)
+            except grpc.RpcError as refusal:
+                self.assertIn("is dead and takes no replicas", refusal.details())
+                raise
+
+        wait_until(f"a move to node {target} is accepted", accepted)
+
     def one_life(self, who, wait):
         """A move, somebody who dies when `wait` says so, and what it came to."""
-        self.op.wait_until_nobody_is_dead()  # who died the last time may have been away for long enough
         at = self.op.replicas(self.topic)
         (target,) = set(self.op.nodes()) - set(at)
         source = self.random.choice(at)
-        self.op.move(self.topic, from_=source, to=target)
+        self.start_move(source, target)
         wait()
         victim = self.victim(who, source, target)
         victim.kill()
@@ -108,13 +120,12 @@ class UpheavalTest(ClusterTest):
 
     def test_a_move_is_called_off_at_any_moment(self):
         for turn in range(4):
-            self.op.wait_until_nobody_is_dead()
             at = self.op.replicas(self.topic)
             (target,) = set(self.op.nodes()) - set(at)
             source = self.random.choice(at)
             moment = self.random.random() * LONGEST_S
             with self.subTest(turn=turn, after_s=round(moment, 3)):
-                self.op.move(self.topic, from_=source, to=target)
+                self.start_move(source, target)
                 time.sleep(moment)
                 called_off = True
                 try:
