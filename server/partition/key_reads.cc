@@ -392,11 +392,7 @@ void KeyReads::OnDone(uint64_t number, KeyAnswer answer) {
     row.stage = Stage::kApplying;
     return Run(number);
   }
-  if (GroupHandle::IsFault(answer.status)) {
-    const Status why = answer.status;
-    answer.status = context_.handle.Stopped(why);
-    if (why.reason() == Reason::kDataLoss && !context_.handle.alone()) context_.handle.Fail(why);
-  }
+  if (answer.status.reason() == Reason::kDataLoss && !context_.handle.alone()) context_.handle.Fail(answer.status);
   Answer(number, std::move(answer));
 }
 
@@ -405,6 +401,7 @@ void KeyReads::Answer(uint64_t number, KeyAnswer answer) {
   const Row row = std::move(found->second);
   rows_.erase(found);
   if (row.pin) context_.machine.keys().EndRead(*row.pin);
+  if (GroupHandle::IsFault(answer.status)) answer.status = context_.handle.Stopped(answer.status);
   row.sink->OnKeys(row.token, std::move(answer));
 }
 

@@ -85,6 +85,7 @@ constexpr uint64_t kSeedsThatFoundSomething[] = {
     90000523,  // the run ended after a node had applied a topic's deletion, and before the replica's deletion was synced
 
     6091068,    // the final check repeated a topic's creation after a deletion with an unknown outcome
+    22516777,   // a conditional write got a non-retriable error when the leader's disk failed
     26088000,   // two nodes that are no seeds were initialized concurrently, and each created a cluster
     41236468,   // a node that is no seed persisted its init plan and crashed; a second init left it out
     41270822,   // a purged topic was assigned again below feature level 9, which the checker did not allow for

@@ -166,6 +166,33 @@ TEST(KeysTest, KeyChangedShowsTheRecordThatTheConditionFailedOn) {
   EXPECT_EQ(scene.Lookup("a"), "none");
 }
 
+TEST(KeysTest, CallsInFlightOnALeaderWhoseDiskFailsAreRetriable) {
+  Scene scene(3);
+  scene.Put("a", "1");
+  const uint64_t leader = scene.leader();
+  PartitionCluster& cluster = scene.cluster;
+  // The followers commit a record that the leader cannot apply, so each read waits for its read index.
+  cluster.node(leader).hold_disk = true;
+  cluster.Produce(leader, EncodeSet({{.key = "b", .value = "1"}}));
+  cluster.Settle();
+  cluster.partition(leader).Lookup({.keys = {"a"}}, 1, scene.keys);
+  cluster.partition(leader).Scan({.prefix = "a", .after = std::nullopt, .count = 1}, 2, scene.keys);
+  const uint64_t write =
+      cluster.Produce(leader, ProduceCall{.batch = Prepared(EncodeSet({{.key = "a", .value = "2"}})), .key_condition = KeyCondition{}});
+  const uint64_t locate = cluster.Locate(leader, Latest{});
+  cluster.Settle();
+  ASSERT_TRUE(scene.keys.answers.empty());
+  ASSERT_EQ(cluster.Produced(leader, write), "waiting");
+  ASSERT_EQ(cluster.Fetched(leader, locate), "waiting");
+
+  cluster.host(leader).FailGroup(kGroup, Status(Reason::kStorageFailed, "a sync failed"));
+  cluster.Settle();
+  EXPECT_EQ(scene.keys.answers.at(1).status.reason(), Reason::kNoLeader);
+  EXPECT_EQ(scene.keys.answers.at(2).status.reason(), Reason::kNoLeader);
+  EXPECT_EQ(cluster.Produced(leader, write), "NO_LEADER");
+  EXPECT_EQ(cluster.Fetched(leader, locate), "NO_LEADER");
+}
+
 TEST(KeysTest, TimesAreFoundAmongCompactedRecords) {
   Scene scene(1);
   const int64_t begin = scene.cluster.clock.wall_ms;
