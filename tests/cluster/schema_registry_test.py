@@ -3,7 +3,6 @@ import json
 import os
 import pathlib
 import select
-import time
 
 from http_api_test import port_of
 from nodes import PATIENCE_S, SANITIZED, wait_until
@@ -297,9 +296,9 @@ class SchemaRegistryTest(SchemaScene):
             ("subschemas", 42201, json_schema(anyOf=[{}] * 50_001)),
         ):
             with self.subTest(name):
-                start = time.monotonic()
+                start = cpu_seconds(self.gateway)
                 self.assert_fails(code, "POST", self.versions, schema)
-                self.assertLess(time.monotonic() - start, PATIENCE_S / 6)
+                self.assertLess(cpu_seconds(self.gateway) - start, PATIENCE_S / 6)
         self.assert_fails(42208, "POST", f"/subjects/{'s' * 513}/versions", ORDER)
 
     def test_other_requests_are_answered_during_a_costly_comparison(self):

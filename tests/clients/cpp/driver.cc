@@ -97,6 +97,8 @@ void Produce(Client& client, const std::string& topic) {
 // What one Next returns is handled as a whole, so a loop that is left at a certain record takes one at a time.
 void Consume(Client& client, const std::string& topic, const std::string& last) {
   GroupConsumerOptions options{.group = topic, .topics = {topic}, .session = seconds(5)};
+  // As in Node and Go. The time counts while a test keeps this process stopped, which can exceed the default on a slow machine.
+  options.give_up_after = std::chrono::minutes(2);
   if (!last.empty()) options.records_max = 1;
   const auto consumer = Must(GroupConsumer::Open(client, options));
   while (true) {
