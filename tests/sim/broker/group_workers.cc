@@ -18,6 +18,8 @@ constexpr int32_t kRecordsAfterwards = 500;
 constexpr int kEmptyEnough = 3;
 // A member has a partition this long after the faults stop, unless there are more members than partitions.
 constexpr Time kSoon = 30 * kSecond;
+// After the last record of a backlog, the members have this long to commit, rebalance and leave.
+constexpr Time kBacklogPauseMax = 15 * kSecond;
 
 // Below this feature level, a coordinator with stale metadata may assign a purged topic again.
 bool MayStartOver(World& world, const PartitionName& partition) {
@@ -42,6 +44,9 @@ void GroupMember::Stop() {
   missing_ = "a worker of the group is at work";
 }
 
+// A fetch from the bucket returns one download, which the tiny objects and caches of a run may limit to a few records.
+bool GroupMember::CatchingUp() const { return world_.swarm().tiering && world_.now() - facts_.advanced_at < kBacklogPauseMax; }
+
 bool GroupMember::Refused(const char* call, const CallOutcome& outcome) {
   world_.Tell(place_, call, " as ", member_, ": ", outcome.ToString());
   if (outcome.broken || !outcome.error) return false;
@@ -63,6 +68,10 @@ void GroupMember::NoteHolder(const v1::AssignedPartition& row) {
   if (observed->second == member_) return;
   world_.verdict().Violated("a partition has one holder in an epoch", row.topic().name(), '/', row.partition(), " epoch ", row.epoch(),
                             " is with ", member_, " and with ", observed->second);
+}
+
+void GroupMember::NoteHandled(const PartitionName& partition, int64_t offset) {
+  if (facts_.handled[partition].insert(offset).second) facts_.advanced_at = world_.now();
 }
 
 // --- Polling members
@@ -137,7 +146,7 @@ void GroupWorker::Handle(const v1::PolledRecord& polled) {
   record.ParseFromString(polled.SerializeAsString());
   const PartitionName partition(topic.id, polled.partition());
   world_.ledger().Saw(partition, polled.offset(), NumberIn(record), "Poll");
-  facts_.handled[partition].insert(polled.offset());
+  NoteHandled(partition, polled.offset());
   world_.tally().Add(polled.lost_deliveries() == 0 ? "record handled in a group" : "record handled that others died with");
 }
 
@@ -149,7 +158,7 @@ void GroupMember::Handle(const char* how, const std::string& topic, const Partit
   } else {
     *position = static_cast<int64_t>(fetched.next_offset.value());  // no client knows this topic or its records
   }
-  for (int64_t offset = from; offset < *position; ++offset) facts_.handled[partition].insert(offset);
+  for (int64_t offset = from; offset < *position; ++offset) NoteHandled(partition, offset);
 }
 
 // --- Self-fetching members

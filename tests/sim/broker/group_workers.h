@@ -16,6 +16,8 @@ namespace flotilla::sim::broker {
 // The state that all members of one group share.
 struct GroupFacts {
   std::map<PartitionName, std::set<int64_t>> handled;
+  // When a record was last processed for the first time.
+  Time advanced_at = 0;
   struct Observed {
     // The highest committed offset that any member has seen.
     std::map<PartitionName, int64_t> offset;
@@ -34,6 +36,7 @@ class GroupMember : public Client {
   // Consumes until nothing is left, then leaves.
   void Stop() override;
   std::string Waiting() const override { return missing_; }
+  bool CatchingUp() const override;
 
  protected:
   // A partition of a self-fetching member.
@@ -63,6 +66,7 @@ class GroupMember : public Client {
   void DescribeGroup(DescribeReason why);
   // Rule: a partition has one holder in an epoch.
   void NoteHolder(const v1::AssignedPartition& row);
+  void NoteHandled(const PartitionName& partition, int64_t offset);
 
   GroupFacts& facts_;
   std::string member_;

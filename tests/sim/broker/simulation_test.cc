@@ -95,6 +95,7 @@ constexpr uint64_t kSeedsThatFoundSomething[] = {
     56147133,   // the only voter after a recovery had a program that was too old
     78887672,   // a voter was decommissioned before the failure of another was detected, and the metadata lost its quorum
     96087772,   // a damaged node with an old version was never upgraded, so it never learned of its removal
+    112516919,  // a group needed two minutes for its backlog, at three records a fetch
     116087598,  // on slow disks every Commit timed out, and the retries kept the partition overloaded
     116087825,  // the final reads timed out at removed nodes
     116147192,  // a copy ended in a gap, and after a restart the auditor waited for its upload
