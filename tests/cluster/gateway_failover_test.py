@@ -12,6 +12,7 @@ PARTITIONS = 6
 
 class FailoverScene(GatewayScene):
     GATEWAYS = 2
+    CLIENT_CONFIG = {"log_level": 2, "topic.metadata.refresh.interval.ms": 1000}
 
     def setUp(self):
         super().setUp()
@@ -19,9 +20,8 @@ class FailoverScene(GatewayScene):
         self.create_topic(PARTITIONS)
         self.sent = 0
         self.reports = []
-        quiet = {"log_level": 2, "topic.metadata.refresh.interval.ms": 1000}
-        self.writer = self.producer({"enable.idempotence": True, "batch.num.messages": 5, "message.timeout.ms": 0, **quiet})
-        self.reader = self.consumer({"auto.offset.reset": "error", **quiet})
+        self.writer = self.producer({"enable.idempotence": True, "batch.num.messages": 5, "message.timeout.ms": 0, **self.CLIENT_CONFIG})
+        self.reader = self.consumer({"auto.offset.reset": "error", **self.CLIENT_CONFIG})
         self.reader.assign([TopicPartition(self.topic, partition, 0) for partition in range(PARTITIONS)])
 
     def send(self, count):
@@ -79,6 +79,18 @@ class ClusterFailoverTest(FailoverScene):
             self.fail_while_producing(leader.pause)
         finally:
             leader.resume()
+        self.assert_exactly_once()
+
+
+@long_scene
+class FrozenGatewayTest(FailoverScene):
+    # No periodic metadata refresh falls within the test, so only the timeout moves the clients.
+    CLIENT_CONFIG = {"log_level": 2, "socket.timeout.ms": 5000}
+
+    def test_clients_move_to_the_other_gateway_after_their_timeout(self):
+        partitions = self.reader.list_topics(self.topic, PATIENCE_S).topics[self.topic].partitions
+        self.assertIn(self.gateway.broker_id, [partition.leader for partition in partitions.values()])
+        self.fail_while_producing(self.gateway.pause)
         self.assert_exactly_once()
 
 

@@ -103,7 +103,6 @@ class GroupRequestsTest(GatewayScene):
         self.assertEqual(leader.sync({leader.id: b"one", follower.id: b"two"}), (0, b"one"))
         self.assertEqual(follower_synced(), (0, b"two"))
 
-    @scene.long_scene
     def test_a_join_waits_longer_than_one_call_and_than_its_session(self):
         gateway = self.extra_gateway({"groups": {"initial_rebalance_delay": "11s"}})
         started = time.monotonic()
@@ -235,7 +234,6 @@ class GroupRequestsTest(GatewayScene):
         self.assertEqual(described, [*((name, 0, "Dead") for name in missing), (self.group, 0, "Empty"), ("", INVALID_GROUP_ID, "")])
 
 
-@scene.long_scene
 class GroupAccessTest(SecuredGatewayScene):
     def test_a_denied_topic_fails_alone_and_a_denied_group_fails_the_request(self):
         for topic in ("orders", "payroll"):

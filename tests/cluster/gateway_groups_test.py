@@ -2,11 +2,11 @@
 import json
 import subprocess
 
-import scene
 from confluent_kafka import KafkaError, KafkaException, TopicPartition
 from gateway_scene import GatewayScene, consume
 from kafka_groups import Member, list_groups, subscription
 from nodes import spawn, wait_until
+from scene import long_scene, main
 
 FAST_HEARTBEATS = {"heartbeat.interval.ms": 100}
 
@@ -57,10 +57,14 @@ class GroupScene(GatewayScene):
     def wait_for_shares(self, readers, shares):
         poll_until(f"the members own {shares} partitions", readers, lambda: sorted(len(each.partitions) for each in readers) == shares)
 
-    def check_group_survives(self, failure):
+    def coordinating_gateway(self):
+        (gateway,) = (each for each in self.gateways if self.topic in [row[0] for row in list_groups(self.raw_connection(each))])
+        return gateway
+
+    def check_group_survives(self, failure, config=None):
         """The members keep their generation and their commits, and read nothing twice."""
         self.create_topic(partitions=2)
-        readers = [Reader(self), Reader(self)]
+        readers = [Reader(self, config), Reader(self, config)]
         self.wait_for_shares(readers, [1, 1])
         generation = self.describe()["generation"]
 
@@ -154,14 +158,13 @@ class GroupsTest(GroupScene):
         poll_until("the records are read again", [reader], lambda: reader.values == [b"a", b"b", b"c"] * 2)
 
     def test_a_group_survives_its_gateway(self):
-        def kill_the_gateway():
-            (gateway,) = (each for each in self.gateways if self.topic in [row[0] for row in list_groups(self.raw_connection(each))])
-            gateway.kill()
+        self.check_group_survives(lambda: self.coordinating_gateway().kill())
 
-        self.check_group_survives(kill_the_gateway)
+    @long_scene
+    def test_a_group_survives_a_frozen_gateway(self):
+        self.check_group_survives(lambda: self.coordinating_gateway().pause(), {"socket.timeout.ms": 5000})
 
 
-@scene.long_scene
 class CoordinatorFailureTest(GroupScene):
     NODES = 3
 
@@ -174,4 +177,4 @@ class CoordinatorFailureTest(GroupScene):
 
 
 if __name__ == "__main__":
-    scene.main()
+    main()

@@ -87,6 +87,7 @@ class GatewayCluster(Cluster):
     def heal(self):
         super().heal()
         for gateway in self.gateways:
+            gateway.resume()
             if not gateway.running:
                 gateway.start()
         self.wait_until_gateways_agree()
