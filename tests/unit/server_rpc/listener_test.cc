@@ -58,7 +58,9 @@ class ListenerTest : public ::testing::Test {
     const std::lock_guard lock(mutex_);
     return {taken_.begin(), taken_.end()};
   }
+  // The listener counts a connection before it hands it over, so the counters can be ahead of `taken_`.
   void CloseOneTaken() {
+    ASSERT_TRUE(Soon([this] { return !taken().empty(); }));
     const std::lock_guard lock(mutex_);
     ::close(*taken_.begin());
     taken_.erase(taken_.begin());
@@ -159,8 +161,8 @@ TEST_F(ListenerTest, AConnectionThatWasClosedMakesRoomAtOnce) {
   Open(1);
   Connect();
   ASSERT_TRUE(Soon([&] { return listener_->counters().admitted == 1; }));
-  std::this_thread::sleep_for(std::chrono::milliseconds(60));  // so that the next look is allowed
   CloseOneTaken();
+  std::this_thread::sleep_for(std::chrono::milliseconds(60));  // the scan for closed connections runs at most every 50 ms
   Connect();
   EXPECT_TRUE(Soon([&] { return listener_->counters().admitted == 2; }));
   EXPECT_EQ(listener_->counters().refused, 0U);
