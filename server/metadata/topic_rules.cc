@@ -25,6 +25,17 @@ std::string NameOf(char c) {
 
 Status BadName(std::string message) { return WrongField("topic.name", std::move(message)); }
 
+Status NotEnoughNodes(size_t replicas, const std::string& needed, const Image& image) {
+  const size_t live = image.NodesForReplicas().size();
+  const size_t going = image.nodes.size() - image.NodesInUse();
+  return Refuse(Refusal::kNotEnoughNodes,
+                "replication factor " + std::to_string(replicas) + " needs " + needed + " live nodes, there are " + std::to_string(live) +
+                    " of " + std::to_string(image.nodes.size()) +
+                    (going == 0 ? "" : " (" + std::to_string(going) + " being decommissioned)") + "; start more, or ask for fewer replicas")
+      .With("replication_factor", replicas)
+      .With("live_nodes", live);
+}
+
 }  // namespace
 
 Status CheckTopicName(std::string_view name) {
@@ -53,22 +64,16 @@ Status CheckReplicationFactor(int64_t replication_factor, const Image& image) {
     return WrongField("replication_factor", "replication factor " + std::to_string(replication_factor) +
                                                 " is not 1, 3 or 5; an even number adds a copy and no safety");
   }
-  const size_t takers = image.NodesForReplicas().size();
-  if (static_cast<size_t>(replication_factor) <= takers) return {};
-  const size_t going = image.nodes.size() - image.NodesInUse();
-  return Refuse(Refusal::kNotEnoughNodes,
-                "replication factor " + std::to_string(replication_factor) + " needs as many live nodes, there are " +
-                    std::to_string(takers) + " of " + std::to_string(image.nodes.size()) +
-                    (going == 0 ? "" : " (" + std::to_string(going) + " being decommissioned)") + "; start more, or ask for fewer replicas")
-      .With("replication_factor", static_cast<uint64_t>(replication_factor))
-      .With("live_nodes", takers);
+  const auto replicas = static_cast<size_t>(replication_factor);
+  return replicas <= image.NodesForReplicas().size() ? Status() : NotEnoughNodes(replicas, "as many", image);
 }
 
 Status CheckNewReplicas(int64_t replication_factor, const Image& image) {
   Status all_alive = CheckReplicationFactor(replication_factor, image);
-  if (RefusalOf(all_alive) != Refusal::kNotEnoughNodes) return all_alive;
   const auto replicas = static_cast<size_t>(replication_factor);
-  return replicas <= image.NodesInUse() && replicas / 2 < image.NodesForReplicas().size() ? Status() : all_alive;
+  if (RefusalOf(all_alive) != Refusal::kNotEnoughNodes || replicas > image.NodesInUse()) return all_alive;
+  const size_t majority = replicas / 2 + 1;
+  return majority <= image.NodesForReplicas().size() ? Status() : NotEnoughNodes(replicas, std::to_string(majority) + " or more", image);
 }
 
 Status CheckPartitionCount(int64_t partition_count) {

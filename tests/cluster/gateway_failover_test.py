@@ -1,7 +1,8 @@
 """Gateways and nodes fail under an idempotent producer and a consumer. Every record is written once and read once, in order."""
 from confluent_kafka import KafkaError, TopicPartition
+from confluent_kafka.admin import NewTopic
 
-from flotilla.v1 import cluster_pb2
+from flotilla.v1 import cluster_pb2, metadata_pb2
 from gateway_scene import GatewayScene, consume, produce
 from kafka_wire import Api, array, string
 from nodes import PATIENCE_S, wait_until
@@ -128,6 +129,19 @@ class LeaderlessPartitionTest(GatewayScene):
         self.create_topic(replication_factor=3)
         wait_until("all replicas are in sync", lambda: self.kafka_partition() == (0, 1, [1, 1, 1], [1, 1, 1]))
         self.nodes[2].kill()
+        wait_until("the ISR has two entries", lambda: self.kafka_partition() == (0, 1, [1, 1, 1], [1, 1]))
+        self.cluster.heal()
+        wait_until("the ISR is complete", lambda: self.kafka_partition() == (0, 1, [1, 1, 1], [1, 1, 1]))
+
+    def test_a_topic_gets_three_replicas_while_a_node_is_dead(self):
+        info = self.nodes[2].client.cluster.GetServerInfo(cluster_pb2.GetServerInfoRequest(), timeout=PATIENCE_S)
+        request = cluster_pb2.GetNodeRequest(node_id=info.node_id)
+        self.nodes[2].kill()
+        stub = self.nodes[0].client.cluster
+        wait_until("the node is declared dead", lambda: stub.GetNode(request, timeout=2).node.state == metadata_pb2.NODE_STATE_DEAD)
+        admin = self.admin()
+        admin.create_topics([NewTopic(self.topic, 1, 3)])[self.topic].result(PATIENCE_S)
+        produce(self.producer(), self.topic, b"on two nodes")
         wait_until("the ISR has two entries", lambda: self.kafka_partition() == (0, 1, [1, 1, 1], [1, 1]))
         self.cluster.heal()
         wait_until("the ISR is complete", lambda: self.kafka_partition() == (0, 1, [1, 1, 1], [1, 1, 1]))

@@ -330,7 +330,7 @@ type CreateTopicRequest struct {
 	PartitionCount *int32 `protobuf:"varint,2,opt,name=partition_count,json=partitionCount,proto3,oneof" json:"partition_count,omitempty"`
 	// Replicas of each partition: 1, 3 or 5. Absent: the cluster's default, 3 unless changed, or 1 in a cluster
 	// of fewer than 3 nodes. Errors: INVALID_ARGUMENT for other numbers, NOT_ENOUGH_NODES above the number of
-	// live nodes.
+	// nodes, or if too few of them are alive for a majority of the replicas.
 	ReplicationFactor *int32 `protobuf:"varint,3,opt,name=replication_factor,json=replicationFactor,proto3,oneof" json:"replication_factor,omitempty"`
 	// Config entries to set, see GetConfig. At most 100. Errors: UNKNOWN_CONFIG, INVALID_ARGUMENT.
 	Config map[string]string `protobuf:"bytes,4,rep,name=config,proto3" json:"config,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`

@@ -323,7 +323,7 @@ const (
 	// ABORTED. Somebody else changed it since it was read: read again and decide anew. Metadata: expected,
 	// actual.
 	ErrorReason_ERROR_REASON_VERSION_MISMATCH ErrorReason = 123
-	// FAILED_PRECONDITION. Fewer live nodes than replicas asked for. Metadata: replication_factor, live_nodes.
+	// FAILED_PRECONDITION. Too few live nodes for the replication factor. Metadata: replication_factor, live_nodes.
 	ErrorReason_ERROR_REASON_NOT_ENOUGH_NODES ErrorReason = 124
 	// FAILED_PRECONDITION. A change of members is under way, or the leader has not committed in its own term
 	// yet. Wait.

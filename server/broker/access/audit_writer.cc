@@ -36,7 +36,7 @@ class Writer final : public AuditWriter, private AttemptSink {
     if (batches_.empty()) Gather();
     if (batches_.empty()) return;
     if (topic != nullptr) return Write(*topic);
-    Failed(Status(Reason::kNoLeader, "the topic is not created yet; it needs a live node for each replica"));
+    Failed(Status(Reason::kNoLeader, "the topic is not created yet; it needs live nodes for a majority of its replicas"));
   }
 
   std::optional<std::string> Warning() const override {

@@ -59,7 +59,7 @@ TEST_F(TopicsTest, ADeadNodeDoesNotSilentlyCostReplicas) {
   const Result<Decision> refused = scene_.TryCreate("orders");
   EXPECT_EQ(ReasonOf(refused), "NOT_ENOUGH_NODES");
   EXPECT_EQ(TextOf(refused),
-            "replication factor 3 needs as many live nodes, there are 1 of 3; start more, or ask for fewer "
+            "replication factor 3 needs 2 or more live nodes, there are 1 of 3; start more, or ask for fewer "
             "replicas");
   EXPECT_EQ(refused.status().Detail("replication_factor"), "3");
   EXPECT_EQ(refused.status().Detail("live_nodes"), "1");
