@@ -57,6 +57,7 @@ Result<Address> ParseAddress(std::string_view text, uint16_t example_port) {
   if (const size_t scheme = text.find("://"); scheme != std::string_view::npos) {
     return Refuse("leave out " + std::string(text.substr(0, scheme + 3)) + "; write host:port, such as 10.0.0.1:" + example);
   }
+  if (ParsePort(text, example).ok()) return Refuse("the host is missing; write host:port, such as 10.0.0.1:" + std::string(text));
   const size_t colon = text.rfind(':');
   const bool bracketed = !text.empty() && text.front() == '[';
   const size_t bracket = text.rfind(']');

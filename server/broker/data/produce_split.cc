@@ -191,7 +191,8 @@ Status CheckKeys(const PreparedBatch& batch, int32_t partition, const metadata::
     if (its == partition) continue;
     return WrongField("partition", "the key of " + which + " belongs into partition " + std::to_string(its) + " of topic " +
                                        Quoted(topic.name) + ", not " + std::to_string(partition) +
-                                       "; leave the partition out, choose it by the key as others do, or set key_placement=free")
+                                       "; leave the partition out, choose it by the key's murmur2 hash (in librdkafka: "
+                                       "partitioner=murmur2_random), or set key_placement=free")
         .With("record", number);
   }
   return {};

@@ -68,8 +68,8 @@ Status CheckSessionTimeout(int32_t session_ms) {
   FLOTILLA_RETURN_IF_ERROR(CheckNotNegative("session_ms", session_ms));
   if (session_ms > longest) return FieldOverLimit("session_ms", session_ms, longest);
   if (session_ms == 0 || session_ms >= shortest) return {};
-  return WrongField("session_ms", "session_ms " + std::to_string(session_ms) + " is too short; use " + std::to_string(shortest) +
-                                      " or more, or omit it for a session timeout of one minute");
+  return WrongField("session_ms", "the session timeout (session_ms) of " + std::to_string(session_ms) + " ms is too short; use " +
+                                      std::to_string(shortest) + " or more");
 }
 
 Status CheckMemberId(std::string_view id, const char* field) {

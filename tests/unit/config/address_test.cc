@@ -28,8 +28,8 @@ TEST(AddressTest, WhatIsNoAddressIsRefusedWithAdvice) {
         std::pair("a b:9650", "only letters, digits"), std::pair("http://a:9650", "leave out http://"),
         std::pair("256.0.0.1:9650", "not an IPv4 address"), std::pair("10.1:9650", "not an IPv4 address"),
         std::pair("a:", "a number up to 65535"), std::pair("a:65536", "a number up to 65535"), std::pair("a:-1", "a number up to 65535"),
-        std::pair("a:+1", "a number up to 65535"), std::pair("a:1x", "a number up to 65535"),
-        std::pair("a:0650", "without leading zeros")}) {
+        std::pair("a:+1", "a number up to 65535"), std::pair("a:1x", "a number up to 65535"), std::pair("a:0650", "without leading zeros"),
+        std::pair("9773", "the host is missing")}) {
     const Result<Address> address = ParseAddress(text);
     ASSERT_FALSE(address.ok()) << text;
     EXPECT_THAT(std::string(address.status().message()), HasSubstr(advice)) << text;
