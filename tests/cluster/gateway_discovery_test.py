@@ -110,6 +110,17 @@ class DiscoveryTest(GatewayScene):
         wait_until_it_lists(self.gateway, [*self.gateways[:2], new])
 
     @long_scene
+    def test_a_gateway_whose_broker_id_is_taken_over_serves_requests_and_gets_it_back(self):
+        self.create_topic()
+        old = self.extra_gateway({"kafka": {"broker_id": 71}})
+        new = self.extra_gateway({"kafka": {"broker_id": 71}})
+        wait_until_it_lists(self.gateway, [*self.gateways[:2], new])
+        wait_until("the earlier gateway logs the conflict", lambda: "another gateway has this broker id" in old.log())
+        produce(self.producer({"bootstrap.servers": old.address}), self.topic, b"served")
+        self.assertEqual(new.stop(), 0)
+        wait_until_it_lists(self.gateway, [*self.gateways[:2], old])
+
+    @long_scene
     def test_a_dead_gateway_leaves_the_metadata_and_its_partitions_move(self):
         first, second = self.gateways
         self.create_topic(partitions=16)
