@@ -92,6 +92,7 @@ class LockScene(ClusterTest):
         wait_until("the coordinator answers", self.described)
         node = wait_until("it is led", lambda: self.cluster.node_with_id(self.coordinator_log().partition.leader_node_id))
         self.via = self.cluster.others(node)[0]
+        wait_until("the other node, which may have just restarted, answers", self.described)
         return node
 
     def command(self, *arguments, via=None):
