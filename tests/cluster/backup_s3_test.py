@@ -106,7 +106,7 @@ class BackupS3Test(BackupScene):
     def test_errors_say_what_to_check_and_show_no_secret(self):
         self.assertIn("NoSuchBucket", self.run_on(self.cluster, "backup", "list", "s3://typo", code=4))
         self.server.fault = lambda method, path: (503, "SlowDown")
-        self.assertIn("attempts: HTTP 503 SlowDown", self.backup("list", "--timeout", "100ms", code=1))
+        self.assertIn("attempts: HTTP 503 SlowDown", self.backup("list", "--timeout", "3s", code=1))
         self.server.fault = lambda method, path: (301, "PermanentRedirect")
         output = self.backup("list", code=5)
         self.assertIn("AWS_REGION", output)

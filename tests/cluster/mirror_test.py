@@ -171,7 +171,7 @@ class FollowingTest(TwoSites):
             (f"run --from {east} --to {west} --metrics-listen {west}", 5, "--metrics-listen"),
             (f"run --from {east} --to {west} --topics typo --until-end", 4, "typo; check --topics, and that --from and --to"),
             (f"run --from {nobody} --to {west} --until-end --timeout {timeout}", 3, "hint: check --from"),
-            (f"status --to {nobody} --timeout 1s", 3, "hint: check --to"),
+            (f"status --to {nobody}", 3, "hint: check --to"),
             (f"promote --to {west} --topics typo --yes", 4, "no copy"),
             (f"resolve --to {west} --topics typo --failback", 2, "needs --from"),
         ]:

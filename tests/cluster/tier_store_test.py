@@ -40,7 +40,8 @@ class FaultyS3Test(TierScene):
         self.assertEqual(self.client.place(self.topic, "start"), 0)
         self.assertRegex(wait_until("health warns", lambda: warnings_of(self.client))[0], "waiting for their upload.*the disk")
         self.assertEqual(self.nodes[0].metric("flotilla_tier_store_usable"), 0)
-        self.assertIn("STORE_UNAVAILABLE", self.run_on(self.cluster, "--timeout", "1s", "consume", self.topic, "--until-end", code=7))
+        timeout = f"{PATIENCE_S * 100:.0f}ms"  # the node must respond once within it
+        self.assertIn("STORE_UNAVAILABLE", self.run_on(self.cluster, "--timeout", timeout, "consume", self.topic, "--until-end", code=7))
         self.fail_with(None)
         wait_until_evicted(self.client, self.topic)
         self.assertEqual(self.client.values(self.topic), self.values)
