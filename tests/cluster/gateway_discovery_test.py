@@ -119,6 +119,20 @@ class DiscoveryTest(GatewayScene):
         produce(self.producer({"bootstrap.servers": old.address}), self.topic, b"served")
         self.assertEqual(new.stop(), 0)
         wait_until_it_lists(self.gateway, [*self.gateways[:2], old])
+        new.configure({"kafka": {"broker_id": None}})
+        new.start()
+        self.assertNotEqual(new.broker_id, 71)
+        wait_until_it_lists(self.gateway, self.gateways)
+
+    @long_scene
+    def test_a_gateway_whose_broker_id_is_taken_over_gets_another_when_it_restarts(self):
+        old = self.extra_gateway()
+        new = self.extra_gateway({"kafka": {"broker_id": old.broker_id}})
+        wait_until("the earlier gateway logs what to do", lambda: "restart this one without kafka.broker_id" in old.log())
+        self.assertEqual(old.stop(), 0)
+        old.start()
+        self.assertNotEqual(old.broker_id, new.broker_id)
+        wait_until_it_lists(self.gateway, self.gateways)
 
     @long_scene
     def test_a_dead_gateway_leaves_the_metadata_and_its_partitions_move(self):

@@ -156,6 +156,9 @@ Task<client::Error> GatewayRegistry::RenewSession(Caller& caller) {
 }
 
 Task<client::Error> GatewayRegistry::PutLiveKey(Caller& caller) {
+  // Another gateway may have taken over the id since the last claim. The id must be ours again after a restart, and not theirs.
+  const client::Error claimed = co_await ClaimBrokerId(caller);
+  if (!claimed.ok()) co_return claimed;
   v1::PutRequest request;
   request.set_key(RegistryKey(live_prefix_, self_.broker_id));
   request.set_value(config::ToString(self_.address) + (self_.rack.empty() ? "" : " ") + self_.rack);
@@ -201,7 +204,7 @@ void GatewayRegistry::SetPeers(const Entries& entries) {
     if (!other.has_value()) continue;
     if (id == self_.broker_id) {
       LOG_IF(ERROR, registered_ && other->address != self_.address && log_limiter_.Allow("duplicate id"))
-          << "another gateway has this broker id; change kafka.broker_id: broker_id=" << id
+          << "another gateway has this broker id; restart this one without kafka.broker_id, or with another: broker_id=" << id
           << " other=" << config::ToString(other->address);
       continue;
     }
