@@ -133,14 +133,17 @@ client::Result<Profiles> LoadProfiles(const std::string& directory) {
 
 client::Error ChangeProfiles(const std::string& directory, const std::function<client::Error(Profiles&)>& change) {
   if (directory.empty()) return ProfileUsageError("there is no folder for profiles; set HOME or XDG_CONFIG_HOME");
-  std::error_code reported_on_save;
-  if (std::filesystem::create_directories(directory, reported_on_save)) {
-    std::filesystem::permissions(directory, std::filesystem::perms::owner_all, reported_on_save);
+  std::error_code not_created;
+  if (std::filesystem::create_directories(directory, not_created)) {
+    std::error_code ignored;  // the file has its own mode
+    std::filesystem::permissions(directory, std::filesystem::perms::owner_all, ignored);
   }
   const FolderLock lock(directory);
   FLOTILLA_ASSIGN_OR_RETURN_ERROR(Profiles profiles, LoadProfiles(directory));
   const client::Error error = change(profiles);
-  return error.ok() ? SaveProfiles(directory, profiles) : error;
+  if (!error.ok()) return error;
+  if (not_created) return ProfilesFileError("the folder " + directory + " cannot be created: " + not_created.message());
+  return SaveProfiles(directory, profiles);
 }
 
 client::Result<Profile> ProfileOf(const GlobalOptions& options) {

@@ -217,6 +217,13 @@ class ProfileTest(Scene):
         self.assertTrue(self.file.is_symlink())
         self.assertEqual((list(json.loads(target.read_text())["profiles"]), target.stat().st_mode & 0o777), (["prod", "test"], 0o600))
 
+    def test_a_folder_that_cannot_be_created_is_named_with_the_cause(self):
+        self.file.unlink()
+        self.file.parent.rmdir()
+        self.file.parent.touch()
+        said = self.flotilla(f"profile add prod {self.there}", status=5)
+        self.assertIn(f"the folder {self.file.parent} cannot be created: Not a directory", said)
+
     def test_mistakes_are_named(self):
         self.assertIn("use one of: prod", self.flotilla("profile use prd", status=4))
         self.assertIn("use one of: prod", self.flotilla("topic list --profile prd", status=4))
