@@ -47,6 +47,9 @@ Result<std::string> ParseBroker(const std::string& broker) {
     if (!may_be) return NoBroker(broker, "it has more than one colon; write HOST:PORT");
     return "[" + broker + "]" + port;
   }
+  if (!broker.starts_with('0') && broker.size() <= 5 && broker.find_first_not_of("0123456789") == std::string::npos) {
+    return NoBroker(broker, "the host is missing; write HOST:" + broker);
+  }
   const size_t colon = broker.rfind(':');
   if (colon == std::string::npos || broker.back() == ']') return broker + port;
   const std::string number = broker.substr(colon + 1);

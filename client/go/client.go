@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"regexp"
 	"strconv"
 	"strings"
 	"sync"
@@ -235,6 +236,8 @@ func parseAddresses(list string) ([]string, error) {
 	return addresses, nil
 }
 
+var portAlone = regexp.MustCompile(`^[1-9]\d{0,4}$`)
+
 func parseAddress(text string) (string, error) {
 	if _, rest, isURL := strings.Cut(text, "://"); isURL {
 		host, _, _ := strings.Cut(rest, "/")
@@ -242,6 +245,9 @@ func parseAddress(text string) (string, error) {
 	}
 	if bare, err := netip.ParseAddr(strings.Trim(text, "[]")); err == nil {
 		return net.JoinHostPort(bare.String(), defaultPort), nil
+	}
+	if portAlone.MatchString(text) {
+		return "", fmt.Errorf("the host is missing; write HOST:%s", text)
 	}
 	if !strings.Contains(text, ":") {
 		text += ":" + defaultPort

@@ -94,9 +94,10 @@ class WireTest(unittest.TestCase):
         with MockBroker() as gone:
             typed = f" {gone.address}; {broker.address},\n"
         self.assertEqual(self.start(typed, "send", 1).finish(), ["written"])
-        wrong = self.start(f"http://{broker.address}", "send", 1)
-        self.assertEqual(wrong.end(), 1)
-        self.assertIn("is not a valid broker address", wrong.errors())
+        for typed in (f"http://{broker.address}", broker.address.rpartition(":")[2]):
+            wrong = self.start(typed, "send", 1)
+            self.assertEqual(wrong.end(), 1)
+            self.assertIn("is not a valid broker address", wrong.errors())
 
     @in_each_language(but=["cpp"])  # it does not use Fetch
     def test_a_self_fetching_member_that_has_missed_tombstones_warns_once_and_continues(self):

@@ -77,6 +77,9 @@ export function parseAddresses(addresses: string | readonly string[]): string[] 
 
 function parseAddress(address: string): string {
   if (isIPv6(address)) return `[${address}]:${PORT}`;
+  if (/^[1-9]\d{0,4}$/.test(address)) {
+    throw invalid(`'${address}' is not a valid broker address: the host is missing; write HOST:${address}`);
+  }
   const parts = /^(\[[^\]/]+\]|[^:/[\]]+)(?::(\d{1,5}))?$/.exec(address);
   const port = Number(parts?.[2] ?? PORT);
   if (!parts || port < 1 || port > 65535) {

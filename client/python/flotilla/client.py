@@ -75,6 +75,8 @@ def _addresses(given: str | Iterable[str]) -> list[str]:
     for address in re.split(r"[\s,;]+", given if isinstance(given, str) else " ".join(given)):
         if not address:
             continue
+        if re.fullmatch(r"[1-9][0-9]{0,4}", address):
+            raise ValueError(f"{address!r} is not a valid broker address: the host is missing; write HOST:{address}")
         if address.count(":") > 1 and not address.startswith("["):
             address = f"[{address}]"  # IPv6
         match = re.fullmatch(r"(\[[^][/]+\]|[^][:/]+)(?::(\d{1,5}))?", address, re.ASCII)

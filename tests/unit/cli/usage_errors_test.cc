@@ -111,6 +111,7 @@ TEST(ParseBrokersTest, InvalidAddressesAreExplained) {
   EXPECT_THAT(error_of("https://a:9650/console"), HasSubstr("write a:9650"));
   EXPECT_THAT(error_of("a:9650/"), HasSubstr("write a:9650"));
   EXPECT_THAT(error_of("host:b:9650"), HasSubstr("more than one colon"));
+  EXPECT_THAT(error_of("9650"), HasSubstr("the host is missing; write HOST:9650"));
   for (const char* port : {"a:", "a:0", "a:65536", "a:99999999999", ":9650"}) EXPECT_THAT(error_of(port), HasSubstr("1 to 65535")) << port;
 }
 

@@ -217,6 +217,9 @@ final class Brokers {
   }
 
   static String parseAddress(String given) {
+    if (given.matches("[1-9]\\d{0,4}")) {
+      throw new IllegalArgumentException("'" + given + "' is not a valid broker address: the host is missing; write HOST:" + given);
+    }
     boolean bareIpv6 = given.indexOf(':') != given.lastIndexOf(':') && !given.startsWith("[");
     Matcher parts = ADDRESS.matcher(bareIpv6 ? "[" + given + "]" : given);
     if (parts.matches()) {
