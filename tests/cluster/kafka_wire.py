@@ -165,6 +165,8 @@ class KafkaConnection:
     def __init__(self, address, tls=None, client_id="raw", source=None):
         host, port = address.rsplit(":", 1)
         self.socket = socket.create_connection((host, int(port)), timeout=PATIENCE_S, source_address=source and (source, 0))
+        # Otherwise the kernel may hold requests back, and a close with unread responses discards them.
+        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if tls is not None:
             self.socket = tls.wrap_socket(self.socket, server_hostname=host)
         self._client_id = client_id
