@@ -140,7 +140,7 @@ client::Error ChangeProfiles(const std::string& directory, const std::function<c
   }
   const FolderLock lock(directory);
   FLOTILLA_ASSIGN_OR_RETURN_ERROR(Profiles profiles, LoadProfiles(directory));
-  const client::Error error = change(profiles);
+  client::Error error = change(profiles);
   if (!error.ok()) return error;
   if (not_created) return ProfilesFileError("the folder " + directory + " cannot be created: " + not_created.message());
   return SaveProfiles(directory, profiles);
