@@ -142,6 +142,22 @@ class MovesTest(ClusterTest):
         for node in self.nodes:
             self.assertEqual(node.client.values(self.topic), values)
 
+    def test_the_progress_of_a_move_survives_its_leader(self):
+        _, spare = self.topic_with_spare(megabytes=MEGABYTES)
+        leader = self.cluster.leader_of(self.topic)
+        leader_id = self.op.id_of(leader)
+        # The controller remembers the progress, so it has to be another node.
+        if self.op.controller() == leader_id:
+            self.client.cluster.TransferLeadership(cluster_pb2.TransferLeadershipRequest(), timeout=TIMEOUT_S)
+            wait_until("another node is the controller", lambda: self.op.controller() != leader_id)
+        self.op.set_rate(CRAWL_BYTES_PER_S)
+        self.op.move(self.topic, from_=leader_id, to=spare)
+        before = wait_until("a part is copied", lambda: self.op.moves(self.topic)[0].percent)
+        leader.kill()
+        self.assertGreaterEqual(self.op.moves(self.topic)[0].percent, before)
+        self.op.set_rate(FULL_BYTES_PER_S)
+        self.op.wait_until_settled(self.topic)
+
     def test_a_move_to_the_best_place_is_chosen_by_the_broker(self):
         nodes, spare = self.topic_with_spare()
         checked = self.op.move(self.topic, from_=nodes[1], validate_only=True)

@@ -26,6 +26,10 @@ bool Touches(const metadata::Partition& partition, NodeId node) {
          std::any_of(arriving.begin(), arriving.end(), [node](const ReplicaId& replica) { return replica.node == node; });
 }
 
+Paces::Key MoveKeyOf(const metadata::Partition& partition) {
+  return {.what = partition.group.value(), .since = static_cast<int64_t>(partition.placement_epoch)};
+}
+
 int32_t CountWaiting(const metadata::Image& image) {
   int32_t count = 0;
   image.topics.ForEach([&](const Uuid&, const metadata::Shared<metadata::Topic>& topic) {
@@ -104,7 +108,7 @@ v1::Move MoveCalls::Describe(const PartitionPlace& place, const GroupDescription
   const auto at = found.find(group);
   v1::Move move = DescribeMove(*place.topic, *place.partition, at == found.end() ? nullptr : &at->second);
   if (at == found.end()) return move;
-  const Paces::Key key{.what = group.value(), .since = static_cast<int64_t>(place.partition->placement_epoch)};
+  const Paces::Key key = MoveKeyOf(*place.partition);
   // By entries: how many bytes there are is not always known.
   move.set_remaining_ms(moves_.Look(key, CopyOf(*place.partition, at->second).entries_left, member_.time.clock().Now()).remaining_ms);
   return move;
@@ -132,7 +136,11 @@ Reply<v1::ListMovesResponse> MoveCalls::List(PendingCall call, const v1::ListMov
   descriptions_.Ask(groups, [this, call, groups, response = std::move(start)](const GroupDescriptions::Found& found) mutable {
     for (const GroupId group : groups) {
       const PartitionPlace place = PlaceOf(group, member_.image());
-      if (place.partition != nullptr && place.partition->movement) *response.add_moves() = Describe(place, found);
+      if (place.partition == nullptr || !place.partition->movement) continue;
+      v1::Move& move = *response.add_moves();
+      move = Describe(place, found);
+      // During a leader change nobody knows what the new replicas have. Not in Describe: a dry run has the key of the next real move.
+      move.set_percent(moves_.HighestPercent(MoveKeyOf(*place.partition), move.percent()));
     }
     call.RespondWith(response);
   });

@@ -33,7 +33,6 @@ v1::MoveReason ReasonOf(metadata::MoveCause cause) {
 }
 
 v1::MoveStage StageOf(const metadata::Partition& partition, const GroupDescription& group) {
-  if (group.changing()) return v1::MOVE_STAGE_SWITCHING;
   size_t members = 0;  // wanted ones
   size_t voters = 0;
   bool all_there = true;
@@ -44,7 +43,9 @@ v1::MoveStage StageOf(const metadata::Partition& partition, const GroupDescripti
     voters += member->voter() ? 1 : 0;
     all_there &= member->voter() || member->match_index() >= group.last_index();
   }
+  // A rebuild changes the voters before it copies, too: it removes the old replica first.
   if (members < partition.replicas.size()) return v1::MOVE_STAGE_DECIDED;
+  if (group.changing()) return v1::MOVE_STAGE_SWITCHING;
   if (voters < partition.replicas.size()) return all_there ? v1::MOVE_STAGE_SWITCHING : v1::MOVE_STAGE_COPYING;
   return static_cast<size_t>(group.replicas_size()) == partition.replicas.size() ? v1::MOVE_STAGE_FINISHING : v1::MOVE_STAGE_SWITCHING;
 }

@@ -35,6 +35,13 @@ Pace Paces::Look(const Key& key, uint64_t left, MonotonicTime now) {
   return pace;
 }
 
+int32_t Paces::HighestPercent(const Key& key, int32_t percent) {
+  const auto at = seen_.find(key);
+  if (at == seen_.end()) return percent;
+  at->second.percent = std::max(at->second.percent, percent);
+  return at->second.percent;
+}
+
 void Paces::MakeRoom() {
   if (seen_.size() <= kept_max_) return;
   seen_.erase(

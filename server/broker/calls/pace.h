@@ -31,6 +31,8 @@ class Paces {
   explicit Paces(size_t kept_max) : kept_max_(kept_max) {}
 
   Pace Look(const Key& key, uint64_t left, MonotonicTime now);
+  // The highest percentage given for `key` since its first Look, this one included.
+  int32_t HighestPercent(const Key& key, int32_t percent);
   size_t size() const { return seen_.size(); }
 
  private:
@@ -41,6 +43,7 @@ class Paces {
     MonotonicTime at;
     double per_second = -1;  // below 0: never measured
     MonotonicTime looked_at;
+    int32_t percent = 0;
   };
   void MakeRoom();
 

@@ -126,6 +126,14 @@ TEST_F(MoveViewTest, ARebuildComesAndGoesOnTheSameNode) {
   EXPECT_EQ(move.bytes_left(), 1000);
 }
 
+TEST_F(MoveViewTest, ARebuildHasCopiedNothingWhileItRemovesTheOldReplica) {
+  const ReplicaId old = partition().ReplicaOn(nodes[2]);
+  ASSERT_TRUE(scene.Do(DecideRebuild({.topic = {.name = "orders"}, .node = nodes[2]}, scene.image(), scene.Draw())).ok());
+  const v1::Move move = Describe(GroupText(partition()).Entries(1, 10).Bytes(1000).Voters(Staying()).Voter(old).Changing());
+  EXPECT_EQ(move.stage(), v1::MOVE_STAGE_DECIDED);
+  EXPECT_EQ(move.percent(), 0);
+}
+
 TEST_F(MoveViewTest, AWayBackBringsNothing) {
   Move(nodes[1], spare);
   ASSERT_TRUE(scene.Do(DecideMoveCancellation({.topic = {.name = "orders"}}, scene.image(), scene.Draw())).ok());

@@ -56,6 +56,18 @@ TEST_F(PaceTest, TheMostIsRememberedPerThing) {
   EXPECT_EQ(Look(100, kSecond, {.what = 1, .since = 2}).most, 100U);  // begun anew
 }
 
+TEST_F(PaceTest, ThePercentageOfAKeyNeverFalls) {
+  const Paces::Key first{.what = 1, .since = 1};
+  const Paces::Key next{.what = 1, .since = 2};
+  Look(500, kSecond, first);
+  Look(500, kSecond, next);
+  EXPECT_EQ(paces_.HighestPercent(first, 40), 40);
+  EXPECT_EQ(paces_.HighestPercent(first, 0), 40);
+  EXPECT_EQ(paces_.HighestPercent(first, 41), 41);
+  EXPECT_EQ(paces_.HighestPercent(next, 3), 3);
+  EXPECT_EQ(paces_.HighestPercent({.what = 2, .since = 1}, 7), 7);
+}
+
 TEST_F(PaceTest, WhatNobodyLooksAtIsForgotten) {
   for (uint64_t what = 1; what <= 3; ++what) Look(what * 100, kSecond, {.what = what, .since = 1});
   Look(100, kSecond, {.what = 1, .since = 1});
