@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "client/cli/exit_codes.h"
+#include "client/cli/group_consume.h"
 #include "client/cli/health_hints.h"
 #include "client/cli/perf_report.h"
 #include "client/cli/session.h"
@@ -327,11 +328,14 @@ PerfReport MeasureReading(Session& session, const PerfOptions& options,
 }
 
 int PerfConsumeInGroup(Session& session, const PerfOptions& options) {
-  const auto opened = client::GroupConsumer::Open(
-      session.client(),
-      {.group = options.group, .topics = {options.topic}, .buffer_bytes = kReadAheadBytes, .give_up_after = session.timeout()});
+  const auto opened = client::GroupConsumer::Open(session.client(), {.group = options.group,
+                                                                     .topics = {options.topic},
+                                                                     .buffer_bytes = kReadAheadBytes,
+                                                                     .give_up_after = session.timeout(),
+                                                                     .until_end = !options.follow});
   if (!opened.ok()) return session.Fail(opened.error());
   client::GroupConsumer& consumer = **opened;
+  MonotonicTime progress_at = SystemClock().Now();
   PerfReport report = MeasureReading(session, options, [&](Duration wait) -> client::Result<client::ConsumerEvent> {
     client::Result<client::FetchedMessage> records = consumer.Next(wait);
     if (!records.ok()) return records.error();
@@ -339,8 +343,14 @@ int PerfConsumeInGroup(Session& session, const PerfOptions& options) {
     event.message = *std::move(records);
     if (!event.message.batches.empty()) {
       event.kind = client::ConsumerEvent::Kind::kRecords;
-    } else if (!options.follow && consumer.caught_up()) {
+      progress_at = SystemClock().Now();
+    } else if (consumer.at_end()) {
       event.kind = client::ConsumerEvent::Kind::kEnded;
+    } else if (!options.follow && SystemClock().Now() - progress_at > session.timeout()) {
+      GroupConsumeOptions member;
+      member.group = options.group;
+      member.topic = options.topic;
+      return EndNotReached(session, member, !consumer.Places().empty());
     }
     return event;
   });

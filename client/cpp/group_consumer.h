@@ -146,7 +146,8 @@ class GroupConsumer {
   std::vector<GroupPlace> Places() const;
   // Whether Next has returned all that was in this member's partitions when their ends were reached. False while it has none.
   bool caught_up() const;
-  // With `until_end`: whether Next has returned all records of this member's partitions. False while it has none.
+  // With `until_end`: whether Next has found the end of all this member's partitions. False while it has none, and while one of them waits
+  // for its leader or for a transaction.
   bool at_end() const;
   // Why the group refuses this member (MEMBER_REPLACED, PERMISSION_DENIED, UNAUTHENTICATED), or OK. For handlers that take long.
   Error refusal() const;

@@ -18,6 +18,7 @@ class OneNodeDownTest(ClusterTest):
         first, second = (node for node in self.nodes if node is not victim)
         self.addresses = f"{first.address},{second.address}"
         victim.kill()
+        self.addCleanup(self.cluster.heal)
 
         def dead():
             nodes = json.loads(self.flotilla("node list -o json").stdout or "{}").get("nodes", [])
@@ -38,7 +39,25 @@ class OneNodeDownTest(ClusterTest):
         self.addresses = first.address
         wait_until("there is no controller", lambda: "nodes ?/3  controller none" in self.flotilla("cluster health").stdout)
         self.assertEqual(json.loads(self.flotilla("cluster health -o json").stdout)["nodes_alive"], 1)
+
+    def test_a_new_group_is_not_at_its_end_while_a_partition_has_no_leader(self):
+        self.create_topic(partitions=3, replication_factor=1)
+        self.assert_written(self.client.write(self.topic, b"job"))
+        only = self.cluster.leader_of(self.topic)
+        self.addresses = ",".join(node.address for node in self.cluster.others(only))
+        only.kill()
+        self.addCleanup(self.cluster.heal)
+        consume = f"consume {self.topic} --group {self.topic} --until-end"
+
+        def other_partitions_are_assigned():
+            failed = self.flotilla(f"--timeout 3s {consume}")
+            self.assertNotEqual(failed.returncode, 0, failed.stderr)
+            return "the end is not reached" in failed.stderr
+
+        wait_until("only the leaderless partition is left", other_partitions_are_assigned)
+        self.assertNotEqual(self.flotilla(f"--timeout 3s perf consume {self.topic} --group {self.topic}").returncode, 0)
         self.cluster.heal()
+        self.assertEqual(said(self.flotilla(consume)), "job\n")
 
     def test_queue_commands_name_a_leaderless_partition_and_perf_keeps_its_timeout(self):
         self.create_topic(replication_factor=1)
