@@ -144,10 +144,10 @@ class GroupConsumer {
 
   // The assigned partitions and their positions.
   std::vector<GroupPlace> Places() const;
-  // Whether Next has returned all that was in this member's partitions when their ends were reached. False while it has none.
+  // Whether Next has returned all that was in this member's partitions when their ends were reached. False while it has none, and while
+  // one of them waits for its leader or for a transaction's pending offset.
   bool caught_up() const;
-  // With `until_end`: whether Next has found the end of all this member's partitions. False while it has none, and while one of them waits
-  // for its leader or for a transaction.
+  // With `until_end`: whether Next has returned all records of this member's partitions. False in the same cases as caught_up.
   bool at_end() const;
   // Why the group refuses this member (MEMBER_REPLACED, PERMISSION_DENIED, UNAUTHENTICATED), or OK. For handlers that take long.
   Error refusal() const;

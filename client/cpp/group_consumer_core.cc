@@ -15,8 +15,6 @@ constexpr Duration kRefreshTimeout = std::chrono::seconds(2);
 // A node that has just started may not know a grant yet. A denial counts once it has lasted so long.
 constexpr Duration kDenialConfirmedAfter = std::chrono::seconds(1);
 constexpr Duration kReportWaitingAfter = std::chrono::seconds(3);
-constexpr Duration kAssignmentCheckTimeout = std::chrono::seconds(5);
-constexpr Duration kAssignmentCheckEvery = std::chrono::milliseconds(500);
 constexpr std::string_view kOffsetOutOfRange = "OFFSET_OUT_OF_RANGE";
 constexpr std::string_view kRecordNotReceivable = "RECORD_NOT_RECEIVABLE";
 
@@ -88,30 +86,11 @@ Result<FetchedMessage> GroupConsumerCore::NextUntil(std::unique_lock<std::mutex>
                                   " s");
     }
     if (NoteWaiting(now)) continue;
-    if (!assignment_complete_ && now >= check_assignment_at_ && AllPlacesEnded()) {
-      CheckAssignment(lock);
-      continue;
-    }
     if (now >= until || AtEnd()) return FetchedMessage{};
     lock.unlock();
     reader_->Wait(until);
     lock.lock();
   }
-}
-
-// JoinGroup leaves out a partition of this member while it has no start offset, as without a leader, or while it has a pending offset.
-void GroupConsumerCore::CheckAssignment(std::unique_lock<std::mutex>& lock) {
-  v1::GetGroupRequest request;
-  request.set_group(options_.group);
-  v1::GetGroupResponse group;
-  lock.unlock();
-  const Error error = client_.Call(request, &group, {.timeout = kAssignmentCheckTimeout});
-  lock.lock();
-  const auto is_withheld = [this](const v1::GroupPartition& one) {
-    return one.member() == member_ && places_.Find({.topic = one.topic().name(), .partition = one.partition()}) == nullptr;
-  };
-  assignment_complete_ = error.ok() && std::none_of(group.partitions().begin(), group.partitions().end(), is_withheld);
-  check_assignment_at_ = client_.clock().Now() + kAssignmentCheckEvery;
 }
 
 bool GroupConsumerCore::HasTimedOut(MonotonicTime now) const {
@@ -187,8 +166,6 @@ Error GroupConsumerCore::TakeError(const ConsumerEvent& event) {
 void GroupConsumerCore::Tell(std::unique_lock<std::mutex>& lock) {
   const News news = std::move(news_.front());
   news_.pop_front();
-  assignment_complete_ = false;
-  check_assignment_at_ = {};
   if (!news.changes.lost.empty()) lost_uncommitted_ = {};
   in_next_ = false;
   returned_at_ = client_.clock().Now();
@@ -301,11 +278,12 @@ std::vector<GroupPlace> GroupConsumerCore::Places() const {
   return places;
 }
 
+bool GroupConsumerCore::HasWholeAssignment() const { return !places_.all().empty() && news_.empty() && !has_withheld_partitions_; }
+
 bool GroupConsumerCore::caught_up() const {
   const std::lock_guard lock(mutex_);
   const auto& places = places_.all();
-  return !places.empty() && news_.empty() &&
-         std::all_of(places.begin(), places.end(), [](const auto& row) { return row.second.caught_up; });
+  return HasWholeAssignment() && std::all_of(places.begin(), places.end(), [](const auto& row) { return row.second.caught_up; });
 }
 
 bool GroupConsumerCore::at_end() const {
@@ -313,12 +291,10 @@ bool GroupConsumerCore::at_end() const {
   return AtEnd();
 }
 
-bool GroupConsumerCore::AtEnd() const { return assignment_complete_ && AllPlacesEnded(); }
-
-bool GroupConsumerCore::AllPlacesEnded() const {
+bool GroupConsumerCore::AtEnd() const {
   const auto& places = places_.all();
   const auto ended = [this](const auto& row) { return reader_->HasEnded(row.first); };
-  return options_.until_end && !places.empty() && news_.empty() && std::all_of(places.begin(), places.end(), ended);
+  return options_.until_end && HasWholeAssignment() && std::all_of(places.begin(), places.end(), ended);
 }
 
 Error GroupConsumerCore::refusal() const {

@@ -69,9 +69,8 @@ class GroupConsumerCore : public std::enable_shared_from_this<GroupConsumerCore>
   GroupPlaces::Place* FindOwned(const TopicPartition& partition);
   bool HasTimedOut(MonotonicTime now) const;
   void ScheduleCommit();
+  bool HasWholeAssignment() const;
   bool AtEnd() const;
-  bool AllPlacesEnded() const;
-  void CheckAssignment(std::unique_lock<std::mutex>& lock);
   Error Refusal(MonotonicTime now) const;
   // Queues one notice for each wait that lasts. False: nothing was queued.
   bool NoteWaiting(MonotonicTime now);
@@ -104,9 +103,8 @@ class GroupConsumerCore : public std::enable_shared_from_this<GroupConsumerCore>
   GroupPlaces places_;
   std::deque<News> news_;
   std::vector<std::string> last_notices_;
+  bool has_withheld_partitions_ = false;  // as of the last JoinGroup response
   Error final_error_;
-  bool assignment_complete_ = false;  // with until_end: the coordinator withholds no partition of this member
-  MonotonicTime check_assignment_at_;
 
   std::shared_ptr<JoinCall> joining_;
   MonotonicTime join_at_;

@@ -90,6 +90,8 @@ void GroupConsumerCore::Take(const v1::JoinGroupResponse& answer) {
                               Name(*lost) + " was lost before its records were committed; they are delivered again");
   }
   Read(news.changes);
+  const bool had_withheld = std::exchange(has_withheld_partitions_, answer.withheld_partition_count() > 0);
+  if (had_withheld && !has_withheld_partitions_) reader_->Interrupt();  // a waiting Next may be at the end now
   // Each answer repeats what still holds.
   std::vector<std::string> notices;
   for (const v1::PollNotice& notice : answer.notices()) {

@@ -75,6 +75,22 @@ class TransactionCommandsTest(CommandLineScene):
         self.assertIn(f"{self.topic}/0 waits for transaction {number}, which has a pending offset", said)
         self.assertNotIn("other members", said)
 
+    def test_a_group_is_not_at_its_end_while_a_pending_offset_withholds_one_of_its_partitions(self):
+        number = self.open_transaction()
+        source = f"{self.topic}-in"
+        self.flotilla("topic", "create", source, "--partitions", "2")
+        for partition in (0, 1):
+            self.assert_written(self.client.write(source, b"%d" % partition, partition=partition))
+        offsets = [{"topic": {"name": source}, "partition": 1, "offset": 1}]
+        request = group_pb2.CommitOffsetsRequest(group=source, offsets=offsets, transaction_id=int(number))
+        group_pb2_grpc.GroupServiceStub(self.client.channel).CommitOffsets(request, TIMEOUT_S)
+        consume = ("consume", source, "--until-end", "--group", source)
+        stuck = self.flotilla("--timeout", "5s", *consume, code=8)
+        self.assertEqual(stuck.stdout, "0\n")
+        self.assertIn("the end is not reached", stuck.stderr)
+        self.flotilla("transaction", "abort", self.topic, "--yes")
+        self.assertEqual(self.flotilla(*consume).stdout, "1\n")
+
     def test_read_uncommitted_and_stale_reads_do_not_wait(self):
         self.open_transaction(cleanup="compact")
         uncommitted = self.flotilla("consume", self.topic, "--until-end", "--isolation", "read-uncommitted")

@@ -2922,12 +2922,15 @@ func (x *HeldPartition) GetEpoch() int64 {
 // The member's assignment.
 type JoinGroupResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// All its partitions, sorted by topic and number. Empty: other members own them all, or have not released them yet.
+	// Its partitions, sorted by topic and number. Empty: other members own them all, have not released them yet, or all are withheld.
 	Partitions []*AssignedPartition `protobuf:"bytes,1,rep,name=partitions,proto3" json:"partitions,omitempty"`
 	// Notices to log or act on.
-	Notices       []*PollNotice `protobuf:"bytes,2,rep,name=notices,proto3" json:"notices,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Notices []*PollNotice `protobuf:"bytes,2,rep,name=notices,proto3" json:"notices,omitempty"`
+	// How many more partitions the member owns and cannot read yet: their start offset is unknown, as without a leader, or a transaction
+	// has a pending offset for them. A change of this count alone does not end the wait. Nodes before version 1.0 report 0.
+	WithheldPartitionCount int32 `protobuf:"varint,3,opt,name=withheld_partition_count,json=withheldPartitionCount,proto3" json:"withheld_partition_count,omitempty"`
+	unknownFields          protoimpl.UnknownFields
+	sizeCache              protoimpl.SizeCache
 }
 
 func (x *JoinGroupResponse) Reset() {
@@ -2972,6 +2975,13 @@ func (x *JoinGroupResponse) GetNotices() []*PollNotice {
 		return x.Notices
 	}
 	return nil
+}
+
+func (x *JoinGroupResponse) GetWithheldPartitionCount() int32 {
+	if x != nil {
+		return x.WithheldPartitionCount
+	}
+	return 0
 }
 
 // A partition of a member.
@@ -4815,12 +4825,13 @@ const file_flotilla_v1_group_proto_rawDesc = "" +
 	"\rHeldPartition\x12+\n" +
 	"\x05topic\x18\x01 \x01(\v2\x15.flotilla.v1.TopicRefR\x05topic\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x14\n" +
-	"\x05epoch\x18\x03 \x01(\x03R\x05epoch\"\x86\x01\n" +
+	"\x05epoch\x18\x03 \x01(\x03R\x05epoch\"\xc0\x01\n" +
 	"\x11JoinGroupResponse\x12>\n" +
 	"\n" +
 	"partitions\x18\x01 \x03(\v2\x1e.flotilla.v1.AssignedPartitionR\n" +
 	"partitions\x121\n" +
-	"\anotices\x18\x02 \x03(\v2\x17.flotilla.v1.PollNoticeR\anotices\"\xcf\x01\n" +
+	"\anotices\x18\x02 \x03(\v2\x17.flotilla.v1.PollNoticeR\anotices\x128\n" +
+	"\x18withheld_partition_count\x18\x03 \x01(\x05R\x16withheldPartitionCount\"\xcf\x01\n" +
 	"\x11AssignedPartition\x12+\n" +
 	"\x05topic\x18\x01 \x01(\v2\x15.flotilla.v1.TopicRefR\x05topic\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x14\n" +

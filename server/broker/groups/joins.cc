@@ -140,7 +140,10 @@ void Joins::End(PendingCall call, const std::vector<HeldPartition>& held, Group*
   join.caller.group = join.subject;
   std::set<PartitionId> revoked;
   for (const HeldPartition& partition : held) {
-    if (!IsReadable(join, partition)) continue;
+    if (!IsReadable(join, partition)) {
+      if (!partition.revoked) response.set_withheld_partition_count(response.withheld_partition_count() + 1);
+      continue;
+    }
     member_.authorizer.Use(join.caller, partition.id.topic);  // the member's fetches do not name the group
     v1::AssignedPartition& row = *response.add_partitions();
     *row.mutable_topic() = RefOf(*member_.image().FindTopic(partition.id.topic));

@@ -56,6 +56,12 @@ void FakeGroups::RefuseJoins(const v1::Error& error) {
   changed_.notify_all();
 }
 
+void FakeGroups::Withhold(int32_t count) {
+  const std::lock_guard lock(mutex_);
+  withheld_ = count;
+  changed_.notify_all();
+}
+
 void FakeGroups::Stop() {
   const std::lock_guard lock(mutex_);
   stopping_ = true;
@@ -131,10 +137,12 @@ grpc::Status FakeGroups::JoinGroup(grpc::ServerContext* context, const v1::JoinG
       break;
     }
     if (Answer(group, name, *request, response)) break;
+    if (std::exchange(group.members[name].told_withheld, withheld_) != withheld_) break;
     if (std::chrono::steady_clock::now() >= until) break;
     changed_.wait_for(lock, std::chrono::milliseconds(10));
   }
   --waiting_;
+  response->set_withheld_partition_count(withheld_);
   return refusal_ ? refuse(*refusal_) : grpc::Status();
 }
 

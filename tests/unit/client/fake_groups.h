@@ -33,6 +33,8 @@ class FakeGroups final : public v1::GroupService::Service {
   void EndSessions(const std::string& group, int32_t lost_deliveries);
   // JoinGroup answers this from here on, also to those that wait.
   void RefuseJoins(const v1::Error& error);
+  // JoinGroup reports this many withheld partitions from here on, without waiting.
+  void Withhold(int32_t count);
   void Stop();
 
   grpc::Status JoinGroup(grpc::ServerContext* context, const v1::JoinGroupRequest* request, v1::JoinGroupResponse* response) override;
@@ -53,6 +55,7 @@ class FakeGroups final : public v1::GroupService::Service {
   struct Member {
     std::set<PartitionId> told;
     std::set<PartitionId> told_revoked;
+    int32_t told_withheld = 0;
     std::set<std::string> topics;
   };
   struct Group {
@@ -69,6 +72,7 @@ class FakeGroups final : public v1::GroupService::Service {
   std::condition_variable changed_;
   std::map<std::string, Group> groups_;
   std::optional<v1::Error> refusal_;
+  int32_t withheld_ = 0;
   int waiting_ = 0;
   bool stopping_ = false;
 };

@@ -277,6 +277,24 @@ TEST_F(GroupConsumerTest, UntilEndEndsBesideAWriter) {
   EXPECT_THAT(seen, ElementsAre("a"));
 }
 
+TEST_F(GroupConsumerTest, AMemberIsNotCaughtUpWhileAPartitionIsWithheld) {
+  const auto consumer = Open();
+  ASSERT_TRUE(WaitUntil([&] { return consumer->Next(Duration::zero()).ok() && consumer->caught_up(); }));
+  broker.groups().Withhold(1);
+  EXPECT_TRUE(WaitUntil([&] { return !consumer->caught_up(); }));
+  broker.groups().Withhold(0);
+  EXPECT_TRUE(WaitUntil([&] { return consumer->caught_up(); }));
+}
+
+TEST_F(GroupConsumerTest, AMemberIsNotAtItsEndWhileAPartitionIsWithheld) {
+  const auto consumer = Open({.until_end = true});
+  ASSERT_TRUE(WaitUntil([&] { return consumer->Next(Duration::zero()).ok() && consumer->at_end(); }));
+  broker.groups().Withhold(1);
+  EXPECT_TRUE(WaitUntil([&] { return !consumer->at_end(); }));
+  broker.groups().Withhold(0);
+  EXPECT_TRUE(WaitUntil([&] { return consumer->at_end(); }));
+}
+
 TEST_F(GroupConsumerTest, AHandlerThatHangsLosesItsPartitions) {
   Write(0, {"a"});
   const auto consumer = Open({.handling_max = std::chrono::milliseconds(100)});
