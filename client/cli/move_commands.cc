@@ -27,6 +27,12 @@ struct MoveOptions {
 
 std::string StageText(const v1::Move& move) { return ShortName(v1::MoveStage_Name(move.stage()), "MOVE_STAGE_"); }
 
+// Only the partition's leader knows the sizes of a move.
+bool HasLeader(const v1::Move& move) { return move.stage() != v1::MOVE_STAGE_UNSPECIFIED; }
+std::string SizeText(const v1::Move& move, int64_t bytes) { return HasLeader(move) ? ByteText(bytes) : ""; }
+// The controller remembers the percentage, unless the controller has changed too.
+std::string PercentText(const v1::Move& move) { return HasLeader(move) || move.percent() > 0 ? std::to_string(move.percent()) + "%" : ""; }
+
 void PrintMoves(Session& session, const std::vector<const v1::Move*>& moves) {
   std::vector<std::string> header = {"TOPIC", "PARTITION", "FROM", "TO", "REASON", "STAGE", "DONE", "LEFT", "TO-GO"};
   if (session.wide()) header.insert(header.end(), {"SIZE", "STARTED"});
@@ -39,10 +45,10 @@ void PrintMoves(Session& session, const std::vector<const v1::Move*>& moves) {
                                     NodesText(move->to_node_ids()),
                                     ShortName(v1::MoveReason_Name(move->reason()), "MOVE_REASON_"),
                                     StageText(*move),
-                                    std::to_string(move->percent()) + "%",
-                                    ByteText(move->bytes_left()),
+                                    PercentText(*move),
+                                    SizeText(*move, move->bytes_left()),
                                     move->remaining_ms() < 0 ? "" : SpanText(move->remaining_ms())};
-    if (session.wide()) row.insert(row.end(), {ByteText(move->bytes_total()), TimeText(move->start_time_ms())});
+    if (session.wide()) row.insert(row.end(), {SizeText(*move, move->bytes_total()), TimeText(move->start_time_ms())});
     row.push_back(move->stalled());
     table.Add(std::move(row));
   }
@@ -50,8 +56,8 @@ void PrintMoves(Session& session, const std::vector<const v1::Move*>& moves) {
 }
 
 std::string ProgressText(const v1::Move& move) {
-  std::string text = PartitionText(move.partition()) + ": " + (StageText(move).empty() ? "no leader" : StageText(move)) + " " +
-                     std::to_string(move.percent()) + "%, " + ByteText(move.bytes_left()) + " left";
+  std::string text = PartitionText(move.partition()) + ": ";
+  text += HasLeader(move) ? StageText(move) + " " + PercentText(move) + ", " + ByteText(move.bytes_left()) + " left" : "no leader";
   if (move.remaining_ms() > 0) text += ", " + SpanText(move.remaining_ms()) + " to go";
   if (!move.stalled().empty()) text += ": " + move.stalled();
   return text;
@@ -166,7 +172,8 @@ int WatchAll(Session& session, const MoveOptions& options) {
       longest = std::max(longest, move.remaining_ms());
       move.clear_remaining_ms();
     }
-    look.line = "moves " + std::to_string(moves.moves_size()) + ", " + ByteText(left) + " left" +
+    const bool all_known = std::all_of(moves.moves().begin(), moves.moves().end(), HasLeader);
+    look.line = "moves " + std::to_string(moves.moves_size()) + (all_known ? ", " : ", at least ") + ByteText(left) + " left" +
                 (longest > 0 ? ", " + SpanText(longest) + " to go for those that run" : "") +
                 (moves.waiting_count() > 0 ? "; " + WaitingText(moves) : "");
     look.mark = moves.ShortDebugString();

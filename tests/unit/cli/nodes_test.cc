@@ -343,6 +343,15 @@ TEST_F(NodesCliTest, AMoveIsToldAsATable) {
             "orders  3          1     4   requested  copying  40%   1.2MiB  -      node 4 is dead\n");
 }
 
+TEST_F(NodesCliTest, AMoveWithoutALeaderShowsOnlyWhatIsKnown) {
+  broker.Script("ListMoves", Moves({MoveOf(v1::MOVE_STAGE_UNSPECIFIED, 40), MoveOf(v1::MOVE_STAGE_UNSPECIFIED, 0)}));
+  EXPECT_EQ(Run({"partition", "moves"}), kExitOk) << err;
+  EXPECT_EQ(out,
+            "TOPIC   PARTITION  FROM  TO  REASON     STAGE  DONE  LEFT  TO-GO  STALLED\n"
+            "orders  3          1     4   requested  -      40%   -     -      -\n"
+            "orders  3          1     4   requested  -      -     -     -      -\n");
+}
+
 TEST_F(NodesCliTest, AMoveNeedsToKnowWhatFrom) {
   EXPECT_EQ(Run({"partition", "move", "orders/3"}), kExitUsage);
   EXPECT_THAT(err, HasSubstr("--from"));
