@@ -120,12 +120,7 @@ int ConsumeAlone(Session& session, const ConsumeOptions& options, const Starts& 
     if (event->kind != client::ConsumerEvent::Kind::kNothing) last_news = std::chrono::steady_clock::now();
     if (options.until_end && std::chrono::steady_clock::now() - last_news > session.timeout()) {
       end(0);
-      const client::Error timeout(client::ErrorCode::kDeadlineExceeded, client::reasons::kNoLeader, client::Retry::kSafe,
-                                  "no record came within --timeout, and the end is not reached; a partition may have no leader, "
-                                  "an open transaction (see `flotilla transaction list`), or an object store that fails");
-      const bool uncommitted = options.isolation == client::IsolationLevel::kReadUncommitted;
-      const client::Error cause = uncommitted ? timeout : WithOpenTransaction(session, timeout, options.topic, partitions);
-      const int code = session.Fail(WithLeaderlessPartitions(session, WithStoreFailure(session, cause), options.topic));
+      const int code = session.Fail(StalledReadError(session, options.topic, partitions, options.isolation));
       return records > 0 ? kExitPartial : code;
     }
     switch (event->kind) {

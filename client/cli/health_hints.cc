@@ -103,4 +103,14 @@ client::Error WithOpenTransaction(Session& session, const client::Error& timeout
   return timeout;
 }
 
+client::Error StalledReadError(Session& session, const std::string& topic, const std::vector<int32_t>& partitions,
+                               client::IsolationLevel isolation) {
+  const client::Error timeout(client::ErrorCode::kDeadlineExceeded, client::reasons::kNoLeader, client::Retry::kSafe,
+                              "no record came within --timeout, and the end is not reached; a partition may have no leader, "
+                              "an open transaction (see `flotilla transaction list`), or an object store that fails");
+  const bool uncommitted = isolation == client::IsolationLevel::kReadUncommitted;
+  const client::Error cause = uncommitted ? timeout : WithOpenTransaction(session, timeout, topic, partitions);
+  return WithLeaderlessPartitions(session, WithStoreFailure(session, cause), topic);
+}
+
 }  // namespace flotilla::cli

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "client/cli/session.h"
+#include "client/cpp/consumer.h"
 #include "flotilla/v1/queue.pb.h"
 
 namespace flotilla::cli {
@@ -32,5 +33,9 @@ client::Error WithStoreFailure(Session& session, const client::Error& timeout);
 // `partitions` is empty. Otherwise returns `timeout` unchanged.
 client::Error WithOpenTransaction(Session& session, const client::Error& timeout, const std::string& topic,
                                   const std::vector<int32_t>& partitions);
+
+// The error of a read to the end offsets that got nothing within --timeout, with its cause if the cluster knows one.
+client::Error StalledReadError(Session& session, const std::string& topic, const std::vector<int32_t>& partitions,
+                               client::IsolationLevel isolation);
 
 }  // namespace flotilla::cli

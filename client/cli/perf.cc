@@ -296,8 +296,10 @@ namespace {
 
 constexpr size_t kReadAheadBytes = size_t{16} << 20;
 
+// `why_stalled` gives the error when nothing came within --timeout before the end.
 PerfReport MeasureReading(Session& session, const PerfOptions& options,
-                          const std::function<client::Result<client::ConsumerEvent>(Duration)>& next) {
+                          const std::function<client::Result<client::ConsumerEvent>(Duration)>& next,
+                          const std::function<client::Error()>& why_stalled) {
   const Clock& clock = session.client().clock();
   const MonotonicTime start = clock.Now();
   std::optional<MonotonicTime> end;
@@ -305,15 +307,25 @@ PerfReport MeasureReading(Session& session, const PerfOptions& options,
   PerfReport report{.what = "consume"};
   std::atomic<uint64_t> seen{0};
   MonotonicTime last = start;
+  MonotonicTime progress_at = start;
+  bool out_of_time = false;
   {
     const Progress progress(session, [&seen] { return seen.load(); });
-    while (!session.ShouldEnd() && (!end || clock.Now() < *end) && (!options.count || report.records < *options.count)) {
+    while (!session.ShouldEnd() && (!options.count || report.records < *options.count)) {
+      out_of_time = end && clock.Now() >= *end;
+      if (out_of_time) break;
       const client::Result<client::ConsumerEvent> event = next(std::chrono::milliseconds(100));
       if (!event.ok()) {
         report.first_error = event.error();
         break;
       }
       if (event->kind == client::ConsumerEvent::Kind::kEnded) break;
+      if (event->kind != client::ConsumerEvent::Kind::kNothing) {
+        progress_at = clock.Now();
+      } else if (!options.follow && clock.Now() - progress_at > session.timeout()) {
+        report.first_error = why_stalled();
+        break;
+      }
       if (event->kind == client::ConsumerEvent::Kind::kPartitionError) report.first_error = event->error;
       for (client::RecordCursor cursor(event->message); cursor.Next();) {
         ++report.records;
@@ -323,6 +335,7 @@ PerfReport MeasureReading(Session& session, const PerfOptions& options,
       if (event->kind == client::ConsumerEvent::Kind::kRecords) last = clock.Now();
     }
   }
+  if (out_of_time && !options.follow) session.Say("stopped by --seconds before the end of " + options.topic);
   report.seconds = std::chrono::duration<double>(last - start).count();
   return report;
 }
@@ -335,24 +348,23 @@ int PerfConsumeInGroup(Session& session, const PerfOptions& options) {
                                                                      .until_end = !options.follow});
   if (!opened.ok()) return session.Fail(opened.error());
   client::GroupConsumer& consumer = **opened;
-  MonotonicTime progress_at = SystemClock().Now();
-  PerfReport report = MeasureReading(session, options, [&](Duration wait) -> client::Result<client::ConsumerEvent> {
+  const auto next = [&consumer](Duration wait) -> client::Result<client::ConsumerEvent> {
     client::Result<client::FetchedMessage> records = consumer.Next(wait);
     if (!records.ok()) return records.error();
     client::ConsumerEvent event;
     event.message = *std::move(records);
     if (!event.message.batches.empty()) {
       event.kind = client::ConsumerEvent::Kind::kRecords;
-      progress_at = SystemClock().Now();
     } else if (consumer.at_end()) {
       event.kind = client::ConsumerEvent::Kind::kEnded;
-    } else if (!options.follow && SystemClock().Now() - progress_at > session.timeout()) {
-      GroupConsumeOptions member;
-      member.group = options.group;
-      member.topic = options.topic;
-      return EndNotReached(session, member, !consumer.Places().empty());
     }
     return event;
+  };
+  PerfReport report = MeasureReading(session, options, next, [&] {
+    GroupConsumeOptions member;
+    member.group = options.group;
+    member.topic = options.topic;
+    return WithLeaderlessPartitions(session, EndNotReached(session, member, !consumer.Places().empty()), options.topic);
   });
   if (const client::Error error = consumer.Close(session.timeout()); report.first_error.ok()) report.first_error = error;
   return Report(session, report);
@@ -366,7 +378,9 @@ int PerfConsume(Session& session, const PerfOptions& options) {
       session.client(),
       {.topic = options.topic, .until_end = !options.follow, .buffer_bytes = kReadAheadBytes, .give_up_after = session.timeout()});
   if (!consumer.ok()) return session.Fail(consumer.error());
-  return Report(session, MeasureReading(session, options, [&consumer](Duration wait) { return (*consumer)->Next(wait); }));
+  const auto next = [&consumer](Duration wait) { return (*consumer)->Next(wait); };
+  const auto why_stalled = [&] { return StalledReadError(session, options.topic, {}, client::IsolationLevel::kReadCommitted); };
+  return Report(session, MeasureReading(session, options, next, why_stalled));
 }
 
 namespace {

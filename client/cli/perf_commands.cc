@@ -15,7 +15,9 @@ void AddPerfCommands(Command app, Session& session) {
     const Command command = perf.AddCommand(verb, about);
     command.AddOption("TOPIC", options->topic, "Topic name").Required();
     command.AddOption("-n,--count", options->count, "Exit after this many records; default: no limit");
-    command.AddOption("--seconds", options->seconds, "Run for this many seconds; default: 10 without --count");
+    command.AddOption(
+        "--seconds", options->seconds,
+        run == PerfConsume ? "Exit after this many seconds; default: no limit" : "Run for this many seconds; default: 10 without --count");
     if (run != PerfConsume) {
       command.AddOption("--rate", options->rate, "Target records per second (open loop); default: unthrottled for produce, 1000 for e2e")
           .Check([](const std::string& text) { return std::strtod(text.c_str(), nullptr) > 0 ? "" : "the rate must be above 0"; });

@@ -56,6 +56,14 @@ class TransactionCommandsTest(CommandLineScene):
         self.assertNotIn("held back", self.flotilla("topic", "describe", self.topic).stdout)
         self.assertEqual([row[1] for row in self.listed("--prefix", self.topic, "--all")], [self.topic])
 
+    def test_perf_consume_reports_that_an_open_transaction_keeps_it_from_the_end(self):
+        number = self.open_transaction()
+        stuck = self.flotilla("--timeout", "5s", "perf", "consume", self.topic, code=8)
+        self.assertIn(f"held back by transaction {number} ", stuck.stderr)
+        self.assertIn("stopped by --seconds before the end", self.flotilla("perf", "consume", self.topic, "--seconds", "1").stderr)
+        self.flotilla("transaction", "abort", self.topic, "--yes")
+        self.assertNotIn("before the end", self.flotilla("perf", "consume", self.topic, "--seconds", "60").stderr)
+
     def test_group_describe_shows_the_open_transaction_and_pending_offsets(self):
         number = self.open_transaction()
         groups = group_pb2_grpc.GroupServiceStub(self.client.channel)
