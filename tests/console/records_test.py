@@ -223,6 +223,21 @@ class RecordsTest(ConsoleScene):
         browser.click("Try again")
         browser.see("Search complete", "No record matches")
 
+    def test_the_tail_waits_for_records_only_once_it_is_connected(self):
+        self.create_topic()
+        self.produce("old")
+        gateway = self.extra_gateway({"http": {"listen": f"127.0.0.1:{free_ports(1)[0]}"}})
+        browser = self.open(f"topics/{self.topic}", gateway)
+        browser.see_column(VALUE, ["old"])
+        gateway.pause()
+        try:
+            browser.click("Live tail")
+            browser.see("Connecting…")
+            self.assertNotIn("Waiting for new records", browser.text())
+        finally:
+            gateway.resume()
+        browser.see("Waiting for new records")
+
     def test_the_tail_resumes_without_gaps_or_duplicates(self):
         self.create_topic()
         gateway = self.extra_gateway({"http": {"listen": f"127.0.0.1:{free_ports(1)[0]}"}})

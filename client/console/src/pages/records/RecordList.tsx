@@ -80,7 +80,7 @@ function TailStatus({ tail: { connected, error, received } }: { tail: Tail }) {
         <Status tone="warning">{error ? "Reconnecting…" : "Connecting…"}</Status>
       )}
       <span className="muted">
-        {error?.message ?? (received > 0 ? plural(received, "new record") : "Waiting for new records")}
+        {error?.message ?? (received > 0 ? plural(received, "new record") : connected && "Waiting for new records")}
       </span>
     </div>
   );
