@@ -42,7 +42,7 @@ const char* RoleName(Role role) {
 
 bool Output::empty() const {
   return messages.empty() && append.empty() && fetches.empty() && snapshots.empty() && !restore && !apply_to && reads.empty() &&
-         !state_changed && !heartbeat_changed && !heartbeat_now;
+         truncations.empty() && !state_changed && !heartbeat_changed && !heartbeat_now;
 }
 
 RaftCore::RaftCore(const CoreOptions& options, const storage::GroupState& state, LogIndex applied, Random random, Tick now)
@@ -309,6 +309,7 @@ void RaftCore::EnterFault(Status reason) {
   // Nothing is acknowledged or voted any more, not even what was about to leave.
   output_.messages.clear();
   output_.append.clear();
+  output_.truncations.clear();
   output_.apply_to.reset();
   after_.clear();
 }

@@ -15,6 +15,7 @@
 // Not thread-safe: one executor owns it.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <deque>
 #include <map>
@@ -76,6 +77,14 @@ struct CoreOptions {
   uint32_t priority = kPriorityNormal;
 };
 
+// Two kinds of the fault DATA_LOSS, in which the replica's data is intact.
+//
+// The replica has less than it acknowledged: its disk went back in time, and it may have forgotten votes too.
+bool IsRollback(const Status& fault);
+// The replica has committed entries that its leader lacks: a majority lost data, and this may be the last copy. `how` names the entry.
+Status Divergence(const std::string& how);
+bool IsDivergence(const Status& fault);
+
 enum class Role : uint8_t { kFollower, kPreCandidate, kCandidate, kLeader };
 const char* RoleName(Role role);
 
@@ -120,6 +129,12 @@ struct ReadReady {
   LogIndex index;   // serve the read once this much is applied
 };
 
+// Entries above the known commit index that the leader's log replaces.
+struct Truncation {
+  LogIndex first;
+  LogIndex last;
+};
+
 // Effects, in the order in which they have to be carried out.
 struct Output {
   std::vector<Message> messages;   // send now
@@ -134,6 +149,7 @@ struct Output {
   // waiting keeps one rule for all: what is applied can be read back from the store.)
   std::optional<LogIndex> apply_to;
   std::vector<ReadReady> reads;
+  std::vector<Truncation> truncations;  // to be logged; `append` carries them out
   // Role, term, leader, or configuration differ from what the last output showed.
   bool state_changed = false;
   // Driver-sent heartbeats: what a follower should hear differs from the last time (commit), or a read waits for a round (now).
@@ -215,6 +231,10 @@ class RaftCore {
   // Its entries may have been moved away.
   void Written(AppendTask task, const Status& status);
   void Applied(LogIndex index);
+  // Whether the commit index has advanced since a task last carried it. It travels with entries and votes, and after StoreCommit()
+  // in a task of its own. A restarted replica protects only the entries up to the stored commit index from truncation.
+  bool commit_unstored() const { return fault_.ok() && std::min(commit_, log_.stable()) > hard_state_.commit; }
+  void StoreCommit() { hard_state_dirty_ |= commit_unstored(); }
   // Answers a LogFetch. TRIMMED leads to a snapshot; any other error makes this replica faulty, but for OFFSET_OUT_OF_RANGE when the
   // leadership was lost meanwhile and the log cut.
   void LogRead(const LogFetch& fetch, Result<std::vector<Entry>> entries);
@@ -344,6 +364,7 @@ class RaftCore {
   void AcceptAppend(ReplicaId leader, LogIndex match);
   bool LostData(LogIndex acknowledged);
   bool Diverges(const storage::EntryId& leaders);
+  bool Diverges(const storage::LogAnchor& leaders);
   LogIndex AppendOwn(const Proposal& proposal);
   void SendAppends();
   void SendAppend(Progress* progress);

@@ -7,6 +7,24 @@
 #include "raft/core/raft_core.h"
 
 namespace flotilla::raft {
+namespace {
+
+constexpr char kCauseKey[] = "cause";
+constexpr char kRollback[] = "rollback";
+constexpr char kDivergence[] = "divergence";
+
+}  // namespace
+
+bool IsRollback(const Status& fault) { return fault.Detail(kCauseKey) == kRollback; }
+
+Status Divergence(const std::string& how) {
+  return Status(Reason::kDataLoss, how +
+                                       ": the logs diverge. This replica may be the last copy of acknowledged records, and is kept; see "
+                                       "\"Volume snapshots\" in recovery.md")
+      .With(kCauseKey, kDivergence);
+}
+
+bool IsDivergence(const Status& fault) { return fault.Detail(kCauseKey) == kDivergence; }
 
 // --- following
 
@@ -27,8 +45,8 @@ bool RaftCore::LostData(LogIndex acknowledged) {
   if (acknowledged <= log_.last()) return false;
   EnterFault(Status(Reason::kDataLoss, "replica " + ToString(options_.self) + " of group " + std::to_string(options_.group.value()) +
                                            " acknowledged index " + std::to_string(acknowledged.value()) + " but its log ends at " +
-                                           std::to_string(log_.last().value()) +
-                                           ": its disk lost data; remove this replica and add it again"));
+                                           std::to_string(log_.last().value()) + ": its disk lost data, or was restored from a snapshot")
+                 .With(kCauseKey, kRollback));
   return true;
 }
 
@@ -38,9 +56,21 @@ bool RaftCore::Diverges(const EntryId& leaders) {
   if (leaders.index > commit_) return false;
   const std::optional<Term> here = log_.TermAt(leaders.index);
   if (!here || *here == leaders.term) return false;
-  EnterFault(Status(Reason::kDataLoss, "the leader's entry " + std::to_string(leaders.index.value()) + " of group " +
-                                           std::to_string(options_.group.value()) + " is of term " + std::to_string(leaders.term.value()) +
-                                           ", the committed one here of term " + std::to_string(here->value()) + ": the logs diverge"));
+  EnterFault(Divergence("the leader's entry " + std::to_string(leaders.index.value()) + " of group " +
+                        std::to_string(options_.group.value()) + " is of term " + std::to_string(leaders.term.value()) +
+                        ", the committed one here of term " + std::to_string(here->value())));
+  return true;
+}
+
+// A snapshot beyond the commit index cannot be compared with the log. But it continues what is committed here, so neither its term nor
+// its offset is lower.
+bool RaftCore::Diverges(const storage::LogAnchor& leaders) {
+  if (leaders.last.index <= commit_) return Diverges(leaders.last);
+  const Offset committed_end = commit_ == log_.last() ? log_.end().end_offset : log_.start().end_offset;
+  if (leaders.last.term >= *log_.TermAt(commit_) && leaders.end_offset >= committed_end) return false;
+  EnterFault(Divergence("the leader's snapshot of group " + std::to_string(options_.group.value()) + " ends in term " +
+                        std::to_string(leaders.last.term.value()) + " at offset " + std::to_string(leaders.end_offset.value()) +
+                        ", before what is committed here"));
   return true;
 }
 
@@ -83,7 +113,7 @@ bool RaftCore::TakeEntries(std::vector<Entry> entries) {
     if (entry.index() <= log_.start().last.index) continue;
     const std::optional<Term> here = log_.TermAt(entry.index());
     if (here == entry.term()) continue;
-    if (Diverges({.term = entry.term(), .index = entry.index()})) return false;
+    if (Diverges(entry.id())) return false;
     if (disk_full()) {
       ++counters_.appends_refused_here;
       return false;
@@ -91,22 +121,21 @@ bool RaftCore::TakeEntries(std::vector<Entry> entries) {
     if (here.has_value()) {
       // The log is cut here and nowhere else.
       CHECK_GT(entry.index(), commit_);
+      output_.truncations.push_back({.first = entry.index(), .last = log_.last()});
       log_.TruncateFor(entry.header);
       verified_ = std::min(verified_, entry.index() - 1);
       ConfigurationChanged();
     }
     if (entry.term() < log_.end().last.term) {  // only where the leader begins before the log here, whose start is committed
-      EnterFault(Status(Reason::kDataLoss, "the leader's entry " + std::to_string(entry.index().value()) + " of group " +
-                                               std::to_string(options_.group.value()) + " is of term " +
-                                               std::to_string(entry.term().value()) + ", the one before it here of term " +
-                                               std::to_string(log_.end().last.term.value()) + ": the logs diverge"));
+      EnterFault(Divergence("the leader's entry " + std::to_string(entry.index().value()) + " of group " +
+                            std::to_string(options_.group.value()) + " is of term " + std::to_string(entry.term().value()) +
+                            ", the one before it here of term " + std::to_string(log_.end().last.term.value())));
       return false;
     }
     if (entry.header.base_offset != log_.end().end_offset) {
-      EnterFault(Status(Reason::kDataLoss, "entry " + std::to_string(entry.index().value()) + " of group " +
-                                               std::to_string(options_.group.value()) + " begins at offset " +
-                                               std::to_string(entry.header.base_offset.value()) + ", the log here ends at offset " +
-                                               std::to_string(log_.end().end_offset.value()) + ": the logs diverge"));
+      EnterFault(Divergence("entry " + std::to_string(entry.index().value()) + " of group " + std::to_string(options_.group.value()) +
+                            " begins at offset " + std::to_string(entry.header.base_offset.value()) + ", the log here ends at offset " +
+                            std::to_string(log_.end().end_offset.value())));
       return false;
     }
     if (entry.header.kind == EntryKind::kConfiguration) {
@@ -139,7 +168,7 @@ void RaftCore::OnSnapshotInstall(const Message& message, const SnapshotInstall& 
     ++counters_.messages_ignored;
     return;
   }
-  if (!FollowSender(message) || Diverges(anchor.last)) return;
+  if (!FollowSender(message) || Diverges(anchor)) return;
   if (anchor.last.index <= commit_) {  // an old one
     AcceptAppend(message.from, commit_);
     return;
@@ -150,6 +179,7 @@ void RaftCore::OnSnapshotInstall(const Message& message, const SnapshotInstall& 
     CommitTo(anchor.last.index);
     return;
   }
+  if (log_.last() > commit_) output_.truncations.push_back({.first = commit_ + 1, .last = log_.last()});
   CollectTask();
   log_.Reset(anchor, std::move(*configuration));
   commit_ = applied_ = apply_shown_ = verified_ = anchor.last.index;
@@ -275,7 +305,7 @@ void RaftCore::LogRead(const LogFetch& fetch, Result<std::vector<Entry>> entries
     EnterFault(Status(Reason::kDataLoss, "entry " + std::to_string(entry.index().value()) + " of group " +
                                              std::to_string(options_.group.value()) + " was read back with term " +
                                              std::to_string(entry.term().value()) +
-                                             ", which is not that of the log; remove this replica and add it again"));
+                                             ", which is not that of the log; rebuild this replica"));
     return;
   }
   SendEntries(progress, std::move(*entries));

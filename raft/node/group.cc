@@ -14,7 +14,7 @@ Status DamagedRows(GroupId group, LogIndex applied, const storage::LogBounds& bo
   return Status(Reason::kDataLoss, "the rows of group " + std::to_string(group.value()) + " reflect index " +
                                        std::to_string(applied.value()) + ", its log holds (" +
                                        std::to_string(bounds.start.last.index.value()) + ", " +
-                                       std::to_string(bounds.last_index().value()) + "]; remove this replica and add it again");
+                                       std::to_string(bounds.last_index().value()) + "]; rebuild this replica");
 }
 
 }  // namespace
@@ -125,6 +125,11 @@ void Group::Campaign() {
   core_.Campaign();
 }
 
+void Group::StoreCommit() {
+  core_.StoreCommit();
+  node_.Wake(*this);
+}
+
 void Group::SetPriority(uint32_t priority) { core_.SetPriority(priority); }
 
 void Group::Unreachable(ReplicaId replica) {
@@ -165,6 +170,11 @@ bool Group::CarryOut(Output* out) {
   bool fed = false;
   if (out->state_changed) node_.heartbeats.Update(*this);
   for (Message& message : out->messages) node_.outbox.Add(std::move(message));
+  for (const Truncation& cut : out->truncations) {
+    node_.counters.entries_truncated += cut.last + 1 - cut.first;
+    LOG(WARNING) << "log_truncated group=" << id() << " first_index=" << cut.first << " last_index=" << cut.last
+                 << " reason=\"not known to be committed, and not in the leader's log\"";
+  }
   for (AppendTask& task : out->append) Append(std::move(task));
   for (const LogFetch& fetch : out->fetches) fed |= Fetch(fetch);
   for (const SnapshotWanted& wanted : out->snapshots) SendSnapshot(wanted.to);

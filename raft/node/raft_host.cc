@@ -65,6 +65,7 @@ class RaftHost::Impl final : public HostPort, public GroupDirectory {
   void Tick();
   void Receive(PeerMessage message);
   void PeerUnreachable(NodeId node);
+  void StoreCommits();
 
   // --- HostPort
   void RunPostedTurn() override {
@@ -286,6 +287,17 @@ void RaftHost::Impl::PeerUnreachable(NodeId peer) {
   node_.snapshots.PeerUnreachable(peer);
 }
 
+void RaftHost::Impl::StoreCommits() {
+  std::vector<GroupId> advanced;
+  for (const auto& [id, group] : groups_) {
+    if (group->core().commit_unstored()) advanced.push_back(id);
+  }
+  if (advanced.empty()) return;
+  std::sort(advanced.begin(), advanced.end());
+  for (const GroupId id : advanced) Find(id)->StoreCommit();
+  RunTurn();
+}
+
 // --- the turn
 
 // First everything that others wait for leaves, then committed entries are applied and what comes of that leaves.
@@ -407,6 +419,8 @@ void RaftHost::Tick() { impl_->Tick(); }
 void RaftHost::Receive(PeerMessage message) { impl_->Receive(std::move(message)); }
 
 void RaftHost::PeerUnreachable(NodeId node) { impl_->PeerUnreachable(node); }
+
+void RaftHost::StoreCommits() { impl_->StoreCommits(); }
 
 Result<LogIndex> RaftHost::Propose(GroupId group, std::span<const Proposal> proposals, uint64_t token, ProposalSink& sink) {
   Group* found = impl_->Find(group);

@@ -109,6 +109,7 @@ struct HostCounters {
   uint64_t messages_sent = 0;
   uint64_t messages_received = 0;
   uint64_t messages_for_unknown_groups = 0;
+  uint64_t entries_truncated = 0;   // above the known commit index, for a leader's entries or snapshot
   uint64_t recovery_bytes = 0;      // read from the store for learners
   uint64_t recoveries_waiting = 0;  // now: learners that wait for the rate
 };
@@ -142,6 +143,10 @@ class RaftHost final : public storage::WriteSink {
   void Receive(PeerMessage message);
   // The connection to a node broke. Groups that it leads do not wait for its silence: RaftCore::Unreachable.
   void PeerUnreachable(NodeId node);
+
+  // Submits the commit index of every group in which it has advanced. The tasks are queued together, and so share a synced write. Call
+  // it regularly, and before the store closes.
+  void StoreCommits();
 
   // One answer for the whole span, by the last entry; refusals of RaftCore::Propose at once. The first entry's index.
   Result<LogIndex> Propose(GroupId group, std::span<const Proposal> proposals, uint64_t token, ProposalSink& sink);
