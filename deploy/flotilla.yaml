@@ -18,7 +18,7 @@ node:
   # The directory in which this node stores its data. It must be empty at the first start, and
   # belongs to this node afterwards. (an absolute path)
   data_dir: /var/lib/flotilla
-  # Whether a node that the cluster has removed exits with 1 instead of 78, erases node.data_dir at
+  # Whether a node that the cluster has removed exits with 1 instead of 78, sets its data aside at
   # its next start, and joins as a new node. Stop such a node yourself after you have decommissioned
   # it. (true or false)
   rejoin_when_removed: false

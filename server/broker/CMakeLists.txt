@@ -43,8 +43,10 @@ flotilla_library(
     cluster/catch_up.cc
     cluster/cluster_clock.cc
     cluster/leadership_transfers.cc
+    cluster/log_comparisons.cc
     cluster/membership_calls.cc
     cluster/replica_mover.cc
+    cluster/set_aside_copies.cc
     coordinators/coordinator_log.cc
     coordinators/coordinator_registry.cc
     coordinators/coordinator_router.cc
@@ -119,6 +121,7 @@ flotilla_library(
     queues/topic_follower.cc
     queues/worker_calls.cc
     queues/worker_checks.cc
+    replicas/committed_entry.cc
     replicas/leader_table.cc
     replicas/leader_waits.cc
     replicas/log_sizes.cc

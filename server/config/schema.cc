@@ -61,7 +61,7 @@ constexpr std::array kKeys = {
         .name = "rejoin_when_removed",
         .kind = BoolKey{[](Config& c) -> bool& { return c.node.rejoin_when_removed; }},
         .default_text = "false",
-        .help = "Whether a node that the cluster has removed exits with 1 instead of 78, erases node.data_dir at its next start, and "
+        .help = "Whether a node that the cluster has removed exits with 1 instead of 78, sets its data aside at its next start, and "
                 "joins as a new node. Stop such a node yourself after you have decommissioned it."},
 
     Key{.section = "cluster",

@@ -20,7 +20,7 @@
 #include "server/daemon/node_security.h"
 #include "server/daemon/node_state_file.h"
 #include "server/daemon/node_tier.h"
-#include "server/daemon/removed_node.h"
+#include "server/daemon/set_aside.h"
 #include "server/daemon/ticker.h"
 #include "server/errors/refusal.h"
 #include "server/feature_levels.h"
@@ -123,6 +123,7 @@ class RunningNode final : public Daemon {
   std::unique_ptr<NodeSecurity> security_;  // before all that connects
   std::optional<NodeTier> tier_;
   std::unique_ptr<NodeStateFile> file_;
+  SetAsideFolders set_aside_{config_.node.data_dir};
   std::unique_ptr<rpc::GrpcPeerNetwork> network_;
   std::unique_ptr<broker::Broker> broker_;
   std::unique_ptr<Ticker> ticker_;
@@ -150,7 +151,7 @@ Status RunningNode::Open(const std::function<void(const std::string&)>& progress
   security_ = *std::move(security);
   FLOTILLA_ASSIGN_OR_RETURN(std::unique_ptr<objects::Store> objects, OpenTierStore(config_.tier, clock_));
   if (objects != nullptr) tier_.emplace(std::move(objects));
-  if (config_.node.rejoin_when_removed) FLOTILLA_RETURN_IF_ERROR(EraseIfRemoved(config_.node.data_dir));
+  FLOTILLA_RETURN_IF_ERROR(SetAsideIfMarked(config_.node.data_dir));
   progress("starting: reading the store in " + config_.node.data_dir);
   FLOTILLA_RETURN_IF_ERROR(OpenStore());
   progress("starting: recovering " + std::to_string(store_->Groups().size()) + " Raft groups");
@@ -250,7 +251,8 @@ Status RunningNode::StartBroker() {
                                                                         .clock = clock_,
                                                                         .passwords = &passwords_,
                                                                         .providers = &providers_,
-                                                                        .tier = tier_ ? &tier_->surroundings() : nullptr},
+                                                                        .tier = tier_ ? &tier_->surroundings() : nullptr,
+                                                                        .set_aside = &set_aside_},
                                              Random(Seed()));
   sink_.Set(*broker_);
   FLOTILLA_RETURN_IF_ERROR(OnExecutor([this] { return broker_->Start(); }));
@@ -347,7 +349,13 @@ void RunningNode::Stop(Duration grace, const std::function<bool()>& hurry) {
   if (http_ != nullptr) http_->Stop();
   if (peer_server_ != nullptr) peer_server_->Stop();
   if (network_ != nullptr) network_->Stop();
-  if (ticker_ != nullptr) ticker_->Stop();
+  if (ticker_ != nullptr) {
+    ticker_->Stop();
+    OnExecutor([this] {
+      broker_->StoreCommits();
+      return true;
+    });
+  }
   if (tier_) tier_->Stop();
   providers_stopping_ = true;
   providers_.Stop();
@@ -371,6 +379,10 @@ Result<std::unique_ptr<Daemon>> Daemon::Start(const config::Config& config, cons
   auto node = std::make_unique<RunningNode>(config, version);
   FLOTILLA_RETURN_IF_ERROR(node->Open(progress));
   return std::unique_ptr<Daemon>(std::move(node));
+}
+
+bool RejoinsAfter(const Status& halted, const config::NodeConfig& node) {
+  return raft::IsRollback(halted) || (RefusalOf(halted) == Refusal::kNodeRemoved && node.rejoin_when_removed);
 }
 
 bool IsForGood(const Status& halted) {

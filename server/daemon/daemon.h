@@ -39,6 +39,8 @@ class Daemon {
   virtual void Stop(Duration grace, const std::function<bool()>& hurry) = 0;
 };
 
+// The node's next start is to set its data aside, and join as a new node: it was removed, or its volume went back in time.
+bool RejoinsAfter(const Status& halted, const config::NodeConfig& node);
 // Another start changes nothing about why a daemon has to stop: its node was removed, is a copy, or is too old for its cluster.
 bool IsForGood(const Status& halted);
 

@@ -30,9 +30,9 @@
 #include "server/daemon/metadata_recovery.h"
 #include "server/daemon/old_logs.h"
 #include "server/daemon/reload.h"
-#include "server/daemon/removed_node.h"
+#include "server/daemon/log_export.h"
+#include "server/daemon/set_aside.h"
 #include "server/daemon/stopped_node.h"
-#include "server/errors/refusal.h"
 
 namespace flotilla {
 namespace {
@@ -60,7 +60,9 @@ struct Arguments {
   DevGatewayOptions gateway_options;
   std::string verify;
   std::string reset_admin;
+  std::string set_aside;
   DumpOptions dump;
+  LogExportOptions log_export;
   MetadataRecoveryOptions recovery;
 };
 
@@ -186,7 +188,7 @@ class Watch {
       if (const Status halted = daemon_.halted(); !halted.ok()) {
         LOG(ERROR) << "stopping reason=\"" << halted << '"';
         manager_.Status("stopping: " + std::string(halted.message()));
-        if (RefusalOf(halted) == Refusal::kNodeRemoved && node_.rejoin_when_removed) return PrepareToRejoin();
+        if (RejoinsAfter(halted, node_)) return PrepareToRejoin();
         if (IsForGood(halted)) return config::kExitBadConfig;
         daemon_.NoteFailure(halted);
         return kExitFailed;
@@ -197,9 +199,9 @@ class Watch {
  private:
   // The exit code makes the service manager start the node again.
   int PrepareToRejoin() const {
-    const Status marked = MarkAsRemoved(node_.data_dir);
-    LOG_IF(WARNING, marked.ok()) << "the next start erases the data directory, and joins as a new node (node.rejoin_when_removed)";
-    LOG_IF(ERROR, !marked.ok()) << "cannot mark the data directory as removed: " << marked;
+    const Status marked = MarkForSetAside(node_.data_dir);
+    LOG_IF(WARNING, marked.ok()) << "the next start sets this node's data aside, and joins as a new node";
+    LOG_IF(ERROR, !marked.ok()) << "cannot mark the data directory to be set aside: " << marked;
     return kExitFailed;
   }
 
@@ -352,6 +354,50 @@ void DeclareGatewayOptions(CLI::App& app, CLI::Option* dev, Arguments& arguments
       ->needs(gateway);
 }
 
+void DeclareCommands(CLI::App& app, Arguments& arguments) {
+  CLI::App& verify =
+      *app.add_subcommand("verify", "Verify the data directory of a stopped node; exit code 65 if any of its data is damaged");
+  verify.add_option("DIRECTORY", arguments.verify, "The node's data directory")->required();
+  CLI::App& dump = *app.add_subcommand("dump-log", "Print a Raft log of a stopped node, or list its logs");
+  dump.add_option("DIRECTORY", arguments.dump.directory, "The node's data directory")->required();
+  dump.add_option("--group", arguments.dump.group, "The Raft group whose log is printed; default: list all logs");
+  dump.add_option("--from", arguments.dump.from, "The first index; default: the start of the log");
+  dump.add_option("--count", arguments.dump.count, "The number of entries; default: all");
+  dump.add_flag("--payloads", arguments.dump.payloads,
+                "Also print the entries' contents: records with keys and sizes, members, metadata changes");
+  CLI::App& log_export = *app.add_subcommand("export-log", "Print the records of a stopped node's replica as JSON lines");
+  log_export.add_option("DIRECTORY", arguments.log_export.directory, "The node's data directory, or a folder in its set-aside")->required();
+  log_export.add_option("--group", arguments.log_export.group, "The replica's Raft group, as dump-log lists it")->required();
+  log_export.add_option("--from-offset", arguments.log_export.from_offset, "The first offset; default: the start of the log");
+  CLI::App& set_aside = *app.add_subcommand("set-aside", "Move a stopped node's data into DIRECTORY/set-aside, so that it joins as a new node");
+  set_aside.add_option("DIRECTORY", arguments.set_aside, "The node's data directory")->required();
+  CLI::App& recover = *app.add_subcommand("recover-metadata",
+                                          "Recover from the permanent loss of the metadata quorum: show this stopped node's metadata, and "
+                                          "optionally make it the only voter; exit code 5 when nothing was done");
+  recover.add_option("DIRECTORY", arguments.recovery.directory, "The node's data directory")->required();
+  recover.add_flag("--i-accept-data-loss", arguments.recovery.accept_data_loss,
+                   "Make this node the only voter; metadata changes that it does not have are lost");
+  CLI::App& reset = *app.add_subcommand(
+      "reset-admin",
+      "Recover administrator access: print a new API key for the user admin, which takes effect when this stopped node is restarted");
+  reset.add_option("DIRECTORY", arguments.reset_admin, "The node's data directory")->required();
+}
+
+// These work on the directory of a stopped node.
+int RunCommand(const std::string& name, const Arguments& arguments) {
+  google::InitGoogleLogging("flotillad");
+  FLAGS_logtostderr = true;
+  FLAGS_minloglevel = google::GLOG_ERROR;
+  const Talk talk{.out = std::cout, .err = std::cerr, .err_is_terminal = isatty(STDERR_FILENO) != 0};
+  if (name == "verify") return VerifyDirectory(arguments.verify, talk);
+  if (name == "dump-log") return DumpLog(arguments.dump, talk);
+  if (name == "export-log") return ExportLog(arguments.log_export, talk);
+  if (name == "set-aside") return SetAsideDirectory(arguments.set_aside, talk);
+  if (name == "recover-metadata") return RecoverMetadata(arguments.recovery, talk);
+  CHECK_EQ(name, "reset-admin");
+  return ResetAdmin(arguments.reset_admin, talk);
+}
+
 int Main(int argc, char** argv) {
   SetUpLibraries();
   Arguments arguments;
@@ -374,26 +420,7 @@ int Main(int argc, char** argv) {
       ->type_name("DIR")
       ->needs(dev);
   DeclareGatewayOptions(app, dev, arguments);
-  CLI::App& verify =
-      *app.add_subcommand("verify", "Verify the data directory of a stopped node; exit code 65 if any of its data is damaged");
-  verify.add_option("DIRECTORY", arguments.verify, "The node's data directory")->required();
-  CLI::App& dump = *app.add_subcommand("dump-log", "Print a Raft log of a stopped node, or list its logs");
-  dump.add_option("DIRECTORY", arguments.dump.directory, "The node's data directory")->required();
-  dump.add_option("--group", arguments.dump.group, "The Raft group whose log is printed; default: list all logs");
-  dump.add_option("--from", arguments.dump.from, "The first index; default: the start of the log");
-  dump.add_option("--count", arguments.dump.count, "The number of entries; default: all");
-  dump.add_flag("--payloads", arguments.dump.payloads,
-                "Also print the entries' contents: records with keys and sizes, members, metadata changes");
-  CLI::App& recover = *app.add_subcommand("recover-metadata",
-                                          "Recover from the permanent loss of the metadata quorum: show this stopped node's metadata, and "
-                                          "optionally make it the only voter; exit code 5 when nothing was done");
-  recover.add_option("DIRECTORY", arguments.recovery.directory, "The node's data directory")->required();
-  recover.add_flag("--i-accept-data-loss", arguments.recovery.accept_data_loss,
-                   "Make this node the only voter; metadata changes that it does not have are lost");
-  CLI::App& reset = *app.add_subcommand(
-      "reset-admin",
-      "Recover administrator access: print a new API key for the user admin, which takes effect when this stopped node is restarted");
-  reset.add_option("DIRECTORY", arguments.reset_admin, "The node's data directory")->required();
+  DeclareCommands(app, arguments);
   app.require_subcommand(0, 1);
   try {
     app.parse(argc, argv);
@@ -405,15 +432,7 @@ int Main(int argc, char** argv) {
     return kExitUsage;
   }
 
-  const Talk talk{.out = std::cout, .err = std::cerr, .err_is_terminal = isatty(STDERR_FILENO) != 0};
-  if (verify.parsed() || dump.parsed() || recover.parsed() || reset.parsed()) {
-    google::InitGoogleLogging("flotillad");
-    FLAGS_logtostderr = true;
-    FLAGS_minloglevel = google::GLOG_ERROR;
-    if (reset.parsed()) return ResetAdmin(arguments.reset_admin, talk);
-    if (recover.parsed()) return RecoverMetadata(arguments.recovery, talk);
-    return verify.parsed() ? VerifyDirectory(arguments.verify, talk) : DumpLog(arguments.dump, talk);
-  }
+  if (!app.get_subcommands().empty()) return RunCommand(app.get_subcommands().front()->get_name(), arguments);
   const config::Environment environment = config::ProcessEnvironment();
   if (arguments.print_default_config) {
     std::cout << config::PrintDefaultConfig();

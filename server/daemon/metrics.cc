@@ -323,6 +323,9 @@ void NodeMetrics::CollectBroker(http::MetricWriter& writer) const {
   writer.Gauge("flotilla_raft_groups_led", "Number of Raft groups that this node leads.", {}, Number(counters->host.groups_led));
   writer.Counter("flotilla_raft_leader_changes_total", "Number of times that a replica on this node became the leader of its Raft group.",
                  {}, Number(counters->host.leaderships_begun));
+  writer.Counter("flotilla_raft_truncated_entries_total",
+                 "Number of log entries above the known commit index that a leader's entries or snapshot replaced.", {},
+                 Number(counters->host.entries_truncated));
   writer.Counter("flotilla_raft_messages_sent_total", "Number of Raft messages sent to other nodes.", {},
                  Number(counters->host.messages_sent));
   writer.Counter("flotilla_raft_messages_received_total", "Number of Raft messages received from other nodes.", {},

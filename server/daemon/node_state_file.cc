@@ -5,6 +5,7 @@
 #include <string_view>
 
 #include "server/metadata/uuid.h"
+#include "storage/base/advice.h"
 #include "storage/base/crc32c.h"
 #include "storage/rocks/posix_file.h"
 
@@ -35,8 +36,7 @@ Result<std::optional<internal::v1::NodeState>> ReadNodeState(const std::string& 
   const std::string_view bytes = framed ? view.substr(kMagic.size() + kChecksumBytes) : std::string_view();
   if (!framed || view.substr(kMagic.size(), kChecksumBytes) != ChecksumLine(bytes) ||
       !state.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
-    return Status(Reason::kDataLoss,
-                  path + " is damaged, or of a newer version; restore it, or begin with an empty directory as a new node");
+    return Status(Reason::kDataLoss, path + " is damaged, or of a newer version; restore it, or " + kRejoinAdvice);
   }
   return std::optional(std::move(state));
 }
@@ -47,7 +47,7 @@ Result<internal::v1::NodeState> NodeStateFile::Load() {
   if (!*state) {
     if (store_.identity().cluster_id.empty()) return internal::v1::NodeState();
     return Status(Reason::kDataLoss, PathIn(directory_) + " is missing, but the data belongs to cluster " + store_.identity().cluster_id +
-                                         "; restore the file, or begin with an empty directory as a new node");
+                                         "; restore the file, or " + kRejoinAdvice);
   }
   FLOTILLA_RETURN_IF_ERROR(MarkCluster(**state));
   return **std::move(state);

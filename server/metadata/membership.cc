@@ -9,6 +9,7 @@
 #include "server/metadata/limits.h"
 #include "server/metadata/node_rules.h"
 #include "server/metadata/recovery.h"
+#include "storage/base/advice.h"
 
 namespace flotilla::metadata {
 namespace {
@@ -20,9 +21,9 @@ Status CheckCluster(const Uuid& theirs, const Image& image) {
     return Refuse(Refusal::kNotInitialized, "the cluster does not exist yet; run `flotilla cluster init` once, on any node");
   }
   if (theirs.nil() || theirs == image.cluster->id) return {};
-  return Refuse(Refusal::kClusterMismatch, "the node's data belongs to cluster " + theirs.ToString() + ", this is cluster " +
-                                               image.cluster->id.ToString() +
-                                               "; correct its seeds, or start it with an empty data directory")
+  return Refuse(Refusal::kClusterMismatch,
+                "the node's data belongs to cluster " + theirs.ToString() + ", this is cluster " + image.cluster->id.ToString() +
+                    "; correct its seeds, or give the node its own volume. To move the machine to this cluster, " + kRejoinAdvice)
       .With("ours", image.cluster->id.ToString())
       .With("theirs", theirs.ToString());
 }
@@ -40,8 +41,7 @@ Status CheckFeatures(const NodeDescription& node, const Image& image) {
 
 Status RemovedForGood(NodeId id, const Image& image) {
   const Status removed =
-      Refuse(Refusal::kNodeRemoved, "node " + std::to_string(id.value()) +
-                                        " was removed from the cluster; start it with an empty data directory to join as a new node");
+      Refuse(Refusal::kNodeRemoved, "node " + std::to_string(id.value()) + " was removed from the cluster; " + kRejoinAdvice);
   return WithLastRecovery(removed.With("node_id", id.value()), image);
 }
 
@@ -64,10 +64,9 @@ Status CheckClaim(const RegisterNode& request, const Node* known, const Image& i
   const Node* owner = image.FindNode(request.claimed);
   if (image.WasRemoved(request.claimed)) return RemovedForGood(request.claimed, image);
   if (owner == nullptr) {
-    return ForeignId(request.claimed, Uuid(), uuid, claims + ", which was never given; start it with an empty data directory");
+    return ForeignId(request.claimed, Uuid(), uuid, claims + ", which was never given; " + kRejoinAdvice);
   }
-  return ForeignId(request.claimed, owner->description.uuid, uuid,
-                   claims + ", which is " + Describe(*owner) + "; start it with an empty data directory to join as a new node");
+  return ForeignId(request.claimed, owner->description.uuid, uuid, claims + ", which is " + Describe(*owner) + "; " + kRejoinAdvice);
 }
 
 // Two living nodes at one address: one of them would get the other's messages.
@@ -100,11 +99,12 @@ Status CheckOriginal(const RegisterNode& request, const Node* known) {
 
 Status CopiedDirectory(const NodeDescription& known, NodeId id, const std::string& elsewhere) {
   const std::string uuid = known.uuid.ToString();
-  return Refuse(Refusal::kNodeMismatch, "node " + std::to_string(id.value()) + " (" + known.name + ", UUID " + uuid + ") is alive at " +
-                                            known.peer_address + ", and another process at " + elsewhere +
-                                            " has the same UUID: its data directory is a copy. Start it with an empty one to join as a "
-                                            "new node. If the node is to move, stop it at " +
-                                            known.peer_address + " first")
+  return Refuse(Refusal::kNodeMismatch,
+                "node " + std::to_string(id.value()) + " (" + known.name + ", UUID " + uuid + ") is registered as alive at " +
+                    known.peer_address + ", and another process at " + elsewhere +
+                    " has the same UUID. Delete nothing: that may be the node's only volume. If volumes were swapped, stop "
+                    "both nodes and swap them back. If the node is to move, stop it at " +
+                    known.peer_address + " first. If it keeps running there, the other volume is a copy: " + kRejoinAdvice)
       .With("node_id", id.value())
       .With("ours", uuid)
       .With("theirs", uuid)
@@ -163,8 +163,7 @@ Status CheckIdentity(const NodeIdentity& identity, const Image& image) {
   }
   if (known.uuid == identity.uuid) return {};
   return ForeignId(identity.node, node->description.uuid, identity.uuid,
-                   "the node with UUID " + identity.uuid.ToString() + " claims to be " + Describe(*node) +
-                       "; start it with an empty data directory to join as a new node");
+                   "the node with UUID " + identity.uuid.ToString() + " claims to be " + Describe(*node) + "; " + kRejoinAdvice);
 }
 
 Result<Decision> DecideFeatureLevel(const RaiseFeatureLevel& request, const Image& image) {

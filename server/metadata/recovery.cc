@@ -4,6 +4,7 @@
 #include <string>
 
 #include "server/errors/refusal.h"
+#include "storage/base/advice.h"
 
 namespace flotilla::metadata {
 namespace {
@@ -43,8 +44,7 @@ Status DistrustRemovalAfterRecovery(const Status& status, const Image* own) {
   const std::optional<std::string> at_ms = status.Detail(kRecoveredAtKey);
   if (!at_ms || (own != nullptr && LastRecoveryTime(*own) == *at_ms)) return status;
   return Refuse(Refusal::kNodeMismatch,
-                "the metadata was recovered without this node, which is not a member any more; its data is kept. "
-                "Start it with an empty data directory to join as a new node");
+                std::string("the metadata was recovered without this node, which is not a member any more; ") + kRejoinAdvice);
 }
 
 }  // namespace flotilla::metadata

@@ -24,8 +24,8 @@ std::optional<Record> PlanRecovery(const Image& image, ReplicaId self, int64_t n
 // Adds the time of the last recovery, if there was one, to a NODE_REMOVED.
 Status WithLastRecovery(const Status& removed, const Image& image);
 // A node that joined after the recovered state has an id that was left out, and so looks removed. It may have the only replicas of
-// partitions, and must not erase them. So NODE_REMOVED becomes NODE_MISMATCH unless the node's `own` image, which may be null, has that
-// recovery. Any other status is returned as it is.
+// partitions, and its operator has to decide about them. So NODE_REMOVED becomes NODE_MISMATCH unless the node's `own` image, which may be
+// null, has that recovery. Any other status is returned as it is.
 Status DistrustRemovalAfterRecovery(const Status& status, const Image* own);
 
 }  // namespace flotilla::metadata

@@ -12,6 +12,7 @@
 #include <random>
 #include <utility>
 
+#include "storage/base/advice.h"
 #include "storage/base/crc32c.h"
 
 namespace flotilla::storage {
@@ -59,8 +60,7 @@ Status Damaged(const std::string& what) { return Status(Reason::kCorruptMessage,
 
 Status Mismatch(const std::string& path, const std::string& what, const std::string& found, const std::string& wanted) {
   return Status(Reason::kDirectoryMismatch, "data directory " + path + " is of " + what + " \"" + found + "\", not \"" + wanted +
-                                                "\"; use the directory that belongs to it, or an "
-                                                "empty one")
+                                                "\"; use the directory that belongs to it")
       .With("found", found)
       .With("wanted", wanted);
 }
@@ -85,20 +85,6 @@ Status TakeLock(const FileHandle& file, const std::string& path, const std::stri
       .With("pid", pid);
 }
 
-Result<FileHandle> Lock(const std::string& path) {
-  const std::string file_path = path + "/LOCK";
-  Result<FileHandle> file = OpenFile(file_path, O_RDWR | O_CREAT);
-  if (!file.ok()) return file.status();
-  FLOTILLA_RETURN_IF_ERROR(TakeLock(*file, path, file_path));
-  const std::string pid = std::to_string(::getpid()) + "\n";
-  const bool written = ::pwrite(file->get(), pid.data(), pid.size(), 0) >= 0;
-  // The pid is only for messages: a full disk must not prevent the start.
-  if (!written && errno != ENOSPC && errno != EDQUOT) return FileError("write", file_path, errno);
-  if (::ftruncate(file->get(), written ? static_cast<off_t>(pid.size()) : 0) != 0 && written)
-    return FileError("truncate", file_path, errno);
-  return file;
-}
-
 // What may be in a directory that becomes ours: what an interrupted beginning left, and what belongs to the file system.
 bool MayBeInNewDirectory(std::string_view name) {
   return name.starts_with('.') || name == "LOCK" || name == "IDENTITY.new" || name == "lost+found";
@@ -107,6 +93,7 @@ bool MayBeInNewDirectory(std::string_view name) {
 // DIRECTORY_MISMATCH: it has no identity, but files of somebody else. Nothing was written yet.
 Status CheckNotForeign(const std::string& path) {
   if (PathExists(path + "/IDENTITY") || PathExists(path + "/EVIDENCE") || PathExists(path + "/db")) return {};
+  if (PathExists(path + "/" + kSetAsideFolder)) return {};  // a node has run here, and the operator's files have stayed
   std::error_code error;
   for (std::filesystem::directory_iterator at(path, error), end; !error && at != end; at.increment(error)) {
     const std::string name = at->path().filename().string();
@@ -120,6 +107,20 @@ Status CheckNotForeign(const std::string& path) {
 }
 
 }  // namespace
+
+Result<FileHandle> LockDirectory(const std::string& path) {
+  const std::string file_path = path + "/LOCK";
+  Result<FileHandle> file = OpenFile(file_path, O_RDWR | O_CREAT);
+  if (!file.ok()) return file.status();
+  FLOTILLA_RETURN_IF_ERROR(TakeLock(*file, path, file_path));
+  const std::string pid = std::to_string(::getpid()) + "\n";
+  const bool written = ::pwrite(file->get(), pid.data(), pid.size(), 0) >= 0;
+  // The pid is only for messages: a full disk must not prevent the start.
+  if (!written && errno != ENOSPC && errno != EDQUOT) return FileError("write", file_path, errno);
+  if (::ftruncate(file->get(), written ? static_cast<off_t>(pid.size()) : 0) != 0 && written)
+    return FileError("truncate", file_path, errno);
+  return file;
+}
 
 std::string EncodeIdentity(const DirectoryIdentity& identity) {
   std::string text(kTitle);
@@ -158,7 +159,7 @@ Result<std::unique_ptr<DataDirectory>> DataDirectory::Open(const std::string& pa
   }
   FLOTILLA_RETURN_IF_ERROR(EnsureDirectory(path));
   FLOTILLA_RETURN_IF_ERROR(CheckNotForeign(path));
-  Result<FileHandle> lock = Lock(path);
+  Result<FileHandle> lock = LockDirectory(path);
   if (!lock.ok()) return lock.status();
 
   const std::string file_path = path + "/IDENTITY";
@@ -169,15 +170,13 @@ Result<std::unique_ptr<DataDirectory>> DataDirectory::Open(const std::string& pa
     const Result<DirectoryIdentity> found = DecodeIdentity(**text);
     if (!found.ok() && found.status().reason() == Reason::kDirectoryMismatch) return found.status();
     if (!found.ok()) {
-      return Status(Reason::kDataLoss, file_path + ": " + std::string(found.status().message()) +
-                                           "; restore the file, or empty the directory and let this node join again");
+      return Status(Reason::kDataLoss,
+                    file_path + ": " + std::string(found.status().message()) + "; restore the file, or " + kRejoinAdvice);
     }
     FLOTILLA_RETURN_IF_ERROR(Compare(path, *found, expected));
     identity = *found;
   } else if (PathExists(path + "/EVIDENCE") || PathExists(path + "/db")) {
-    return Status(Reason::kDataLoss, file_path +
-                                         " is missing although data is there; restore the file, or empty the "
-                                         "directory and let this node join again");
+    return Status(Reason::kDataLoss, file_path + " is missing although data is there; restore the file, or " + kRejoinAdvice);
   } else if (identity.node_uuid.empty()) {
     identity.node_uuid = MakeUuid();
   }

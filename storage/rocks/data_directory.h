@@ -18,6 +18,12 @@ namespace flotilla::storage {
 
 inline constexpr uint32_t kWriteOnceFormat = 2;
 
+// The folder of a data directory that holds the data of the node's earlier identities.
+inline constexpr char kSetAsideFolder[] = "set-aside";
+
+// Keeps other processes out for as long as the handle lives. DIRECTORY_LOCKED names the owner's pid.
+Result<FileHandle> LockDirectory(const std::string& path);
+
 // The text of the IDENTITY file.
 std::string EncodeIdentity(const DirectoryIdentity& identity);
 // CORRUPT_MESSAGE when it is not such a text; DIRECTORY_MISMATCH when it is of another format.

@@ -12,7 +12,7 @@ namespace flotilla::storage {
 
 // What to do about lost data; ends every DATA_LOSS of this store.
 inline constexpr const char* kAfterDataLoss =
-    "do not repair it in place: keep a copy if it is wanted, empty the data directory and let this node join again";
+    "do not repair it in place: run `flotillad set-aside DATA_DIR`, which keeps the data, and start the node as a new one";
 
 // Of an opening that failed: DATA_LOSS for what is missing or damaged, DIRECTORY_UNUSABLE for what the system
 // refused.

@@ -8,6 +8,7 @@
 
 #include <utility>
 
+#include "storage/base/advice.h"
 #include "storage/rocks/ballast.h"
 #include "storage/rocks/compaction_guard.h"
 #include "storage/rocks/crc_interposition.h"
@@ -271,8 +272,8 @@ Result<uint64_t> ReadEvidence(const DataDirectory& directory, rocksdb::Env& env)
   if (!*evidence && (has_database || PathExists(directory.database_path()))) {
     return Status(Reason::kDataLoss, directory.evidence_path() +
                                          " is missing although a database is there: what was "
-                                         "synced cannot be known; restore the file, or empty the data directory and let "
-                                         "this node join again")
+                                         "synced cannot be known; restore the file, or " +
+                                         kRejoinAdvice)
         .With("file", directory.evidence_path());
   }
   if (!*evidence) {

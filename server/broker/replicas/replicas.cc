@@ -41,6 +41,18 @@ Status StillAMember() {
   return Status(Reason::kConfigurationPending, "the replica is rebuilt once the other replicas are caught up and have a quorum without it");
 }
 
+Status NotCompared() {
+  return Status(Reason::kNoLeader, "the replica is deleted once the partition's leader has confirmed that it has the replica's records");
+}
+
+// A diverged replica is intact, and the controller must not rebuild it.
+bool IsDamage(const Status& fault) { return fault.reason() == Reason::kDataLoss && !raft::IsDivergence(fault); }
+
+bool IsRebuiltOnRequest(const metadata::Partition& partition, ReplicaId replica) {
+  return partition.movement && partition.movement->cause == metadata::MoveCause::kRebuild && partition.WantedOn(replica.node).valid() &&
+         std::ranges::count(partition.movement->settled, replica) != 0;
+}
+
 std::shared_ptr<const partition::TieringConfig> TieringConfigOf(const metadata::Image& image, const metadata::Topic& topic) {
   if (!metadata::IsTiered(topic)) return nullptr;
   const auto number = [&](std::string_view name) { return metadata::IntegerOf(EffectiveSetting(image, topic, name)); };
@@ -196,15 +208,24 @@ std::vector<metadata::DamagedReplica> Replicas::Damaged() const {
   std::vector<metadata::DamagedReplica> damaged;
   for (const auto& [group, replica] : replicas_) {
     const raft::RaftCore* core = replica.open ? around_.host.Find(group) : nullptr;
-    if (core != nullptr && core->fault().reason() == Reason::kDataLoss) damaged.push_back({.group = group, .replica = replica.self});
+    if (core != nullptr && IsDamage(core->fault())) damaged.push_back({.group = group, .replica = replica.self});
   }
   // One that does not even open.
   for (const auto& [group, retry] : retries_) {
-    if (replicas_.contains(group) || retry.problem.reason() != Reason::kDataLoss) continue;
+    if (replicas_.contains(group) || !IsDamage(retry.problem)) continue;
     if (const ReplicaId here = Here(group); here.valid()) damaged.push_back({.group = group, .replica = here});
   }
   std::sort(damaged.begin(), damaged.end());
   return damaged;
+}
+
+Status Replicas::Rollback() const {
+  std::map<GroupId, Status> faults;
+  for (const auto& [group, replica] : replicas_) {
+    const raft::RaftCore* core = around_.host.Find(group);
+    if (core != nullptr && !core->fault().ok() && raft::IsRollback(core->fault())) faults.emplace(group, core->fault());
+  }
+  return faults.empty() ? Status() : faults.begin()->second;
 }
 
 std::string Replicas::Problem(GroupId group) const {
@@ -268,6 +289,7 @@ Status Replicas::Reconcile(GroupId group) {
     if (!metadata::IsGone(*image_, group, here)) return {};
     if (known != replicas_.end() && !known->second.open) return {};  // its making leads back here
     if (wanted.valid() && !WasGivenUp(group) && StillNeeded(group, here)) return StillAMember();
+    FLOTILLA_RETURN_IF_ERROR(CheckDispensable(group, here));
     LOG_IF(WARNING, WasGivenUp(group)) << "replica_discarded group=" << group << " reason=\"unsafe recovery\"";
     return Destroy(group);
   }
@@ -304,7 +326,12 @@ Status Replicas::Open(const metadata::OpenReplica& open, ReplicaId self) {
     return status;
   }
   Opened(open.group);
-  if (open.campaign) around_.host.Campaign(open.group);
+  if (open.campaign) {
+    around_.host.Campaign(open.group);
+  } else {
+    // Raft does not notice that the leader has other entries of the same term.
+    around_.compare(open.group, [this, group = open.group, self](const Status& contained) { StopIfDiverged(group, self, contained); });
+  }
   return {};
 }
 
@@ -313,11 +340,37 @@ void Replicas::Configure(const metadata::ConfigureReplica& configure) {
   if (found != replicas_.end()) found->second.partition->Configure(ConfigOf(configure.partition));
 }
 
+Status Replicas::CheckDispensable(GroupId group, ReplicaId here) {
+  const metadata::Partition* partition = image_->FindPartition(group);
+  if (partition == nullptr || WasGivenUp(group) || IsRebuiltOnRequest(*partition, here)) return {};
+  const raft::RaftCore* core = around_.host.Find(group);
+  if (core != nullptr && raft::IsDivergence(core->fault())) return core->fault();
+  const auto [found, first_time] = dispensable_.try_emplace(group, NotCompared());
+  if (first_time) around_.compare(group, [this, group, here](const Status& contained) { OnCompared(group, here, contained); });
+  return found->second;
+}
+
+void Replicas::OnCompared(GroupId group, ReplicaId here, const Status& contained) {
+  const auto found = dispensable_.find(group);
+  if (found == dispensable_.end() || Here(group) != here) return;
+  // A damaged replica is no copy. Its move has shown that the others are whole.
+  found->second = IsDamage(contained) ? Status() : contained;
+  StopIfDiverged(group, here, contained);
+  Look(group);
+}
+
+void Replicas::StopIfDiverged(GroupId group, ReplicaId here, const Status& contained) {
+  if (raft::IsDivergence(contained) && Here(group) == here) around_.host.FailGroup(group, contained);
+}
+
 Status Replicas::Destroy(GroupId group) {
+  CHECK(group != metadata::kMetadataGroup);
+  CHECK(!Here(group).valid() || metadata::IsGone(*image_, group, Here(group))) << "group " << group << " wants its replica";
   if (HandsOver(group)) return Status(Reason::kTransferring, "the replica leads; it is destroyed when another one does, or a second later");
   const Status status = around_.host.DestroyGroup(group, *this);
   if (!status.ok()) return status;
   going_.insert(group);
+  dispensable_.erase(group);
   Drop(group);
   const Leader known = around_.leaders.Of(group);
   if (!image_->groups.Contains(group)) {

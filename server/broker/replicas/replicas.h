@@ -9,10 +9,13 @@
 // For each group there is what the image wants here and what is here; one is brought to the other. What cannot be done now (a disk
 // below its reserve, a predecessor on its way out) is tried again. Nothing is made before Confirm: after a restart the image may
 // be older than what this node did, and a replica that was destroyed must not come back without its votes (partition_plan.h).
-// Executor only.
+//
+// A replica of a partition that still exists is destroyed only on a user's command, or after its leader has confirmed that it has the
+// replica's committed entries. A replica that has others stops and is kept. Executor only.
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <set>
@@ -54,6 +57,8 @@ class Replicas final : private raft::GroupSink, private partition::LeadershipLis
     raft::BlockingExecutor& readers;
     const TickClock& time;
     LeaderTable& leaders;
+    // As LogComparisons::CompareReplica.
+    std::function<void(GroupId, std::function<void(const Status&)>)> compare;
     // By which records get their append times, and what is known of it. Null: that of `time`, and it is believed.
     const Clock* append_clock = nullptr;
     const partition::ClockWitness* witness = nullptr;
@@ -85,6 +90,8 @@ class Replicas final : private raft::GroupSink, private partition::LeadershipLis
   std::vector<std::string> Stopped() const;
   // Those that have found damage in what they have on the disk, by group.
   std::vector<metadata::DamagedReplica> Damaged() const;
+  // The fault of a replica that has less than it acknowledged. OK: there is none.
+  Status Rollback() const;
   // What of the group is on the disk, whether it is open or not. GROUP_NOT_FOUND, DATA_LOSS.
   Result<storage::GroupState> Stored(GroupId group) const { return around_.store.Load(group); }
   // Why a replica that should be here is not open: for people.
@@ -120,6 +127,10 @@ class Replicas final : private raft::GroupSink, private partition::LeadershipLis
   ReplicaId Here(GroupId group) const;
   Status Create(const metadata::CreateReplica& create);
   Status Open(const metadata::OpenReplica& open, ReplicaId self);
+  // The check that allows Destroy. OK: the records of the replica `here` are elsewhere, or a user has given them up.
+  Status CheckDispensable(GroupId group, ReplicaId here);
+  void OnCompared(GroupId group, ReplicaId here, const Status& contained);
+  void StopIfDiverged(GroupId group, ReplicaId here, const Status& contained);
   Status Destroy(GroupId group);
   // Another life of the replica is wanted here, and this one is sound and votes: it is a copy that others may count on, and takes part
   // until its group goes on without it. After a restart it is opened for that, if it opens.
@@ -152,6 +163,7 @@ class Replicas final : private raft::GroupSink, private partition::LeadershipLis
   std::vector<std::unique_ptr<partition::Partition>> dropped_;
   std::set<GroupId> going_;  // being deleted
   std::map<GroupId, Retry> retries_;
+  std::map<GroupId, Status> dispensable_;  // of the replicas that are no longer wanted here: what CheckDispensable has found so far
 };
 
 // The settings of the topic as its partitions want them. Pure.

@@ -149,12 +149,22 @@ void Broker::Tick() {
     member_->Tick();
     ProposeFounding();
   }
+  if (member_ == nullptr) RememberContact();
   life_.Tick();
   gate_->Tick();
   if (Status health = around_.store.health(); !health.ok() && halted_.ok()) halted_ = health;
   // Counting costs by replica; news that somebody waits for is shown at once.
   const bool news = KnowsMetadata() != shown_known_ || !halted_.ok();
   if (news || ++ticks_ % kViewTicks == 0) UpdateViews();
+}
+
+void Broker::RememberContact() {
+  std::optional<internal::v1::NodeIdentity> member;
+  {
+    const MutexLock lock(mutex_);
+    member.swap(contacted_by_);
+  }
+  if (member) life_.ContactedBy(*member);
 }
 
 // Whoever leads the metadata of a newborn cluster writes the plan down; twice does no harm.
@@ -208,6 +218,10 @@ void Broker::BeginShutdown() {
 
 bool Broker::ReadyToStop() const {
   return member_ == nullptr || (member_->leads_nothing() && !member_->audits() && member_->counters().calls == 0);
+}
+
+void Broker::StoreCommits() {
+  if (member_ != nullptr) member_->StoreCommits();
 }
 
 BrokerState Broker::state() const {
@@ -408,6 +422,10 @@ Result<internal::v1::HandshakeResponse> Broker::Greet(const internal::v1::Handsh
         .With("theirs", uuid_text(caller.cluster_id()));
   }
   if (!request.expected_node_uuid().empty() && request.expected_node_uuid() != own.node_uuid()) {
+    if (own.cluster_id().empty() && !caller.cluster_id().empty()) {
+      const MutexLock lock(mutex_);
+      contacted_by_ = caller;
+    }
     return Refuse(Refusal::kNodeMismatch, "the caller expected node " + std::to_string(request.expected_node_id()) + " with UUID " +
                                               uuid_text(request.expected_node_uuid()) + " at " + own.peer_address() + "; here is " +
                                               uuid_text(own.node_uuid()))
@@ -471,6 +489,7 @@ void Broker::Receive(raft::PeerMessage message) {
     life_.Rejoin();
     // Only a leader of the metadata answers that, and there may be none without this node's vote.
     if (const std::optional<Peer> stranger = TakeStranger(message.from)) member_->Meet(*stranger);
+    member_->HeardFrom(message.from);
   }
   member_->Receive(std::move(message));
 }

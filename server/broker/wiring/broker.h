@@ -47,6 +47,8 @@ class Broker final : public ClientApi, public PeerApi, public PeerSink {
   // New calls are refused, streams end, leaderships go to others.
   void BeginShutdown();
   bool ReadyToStop() const;
+  // Queues the commit indexes for the disk. Call it after the last tick, before the store closes.
+  void StoreCommits();
 
   // For those who look from outside: this node's replica of a group, as Raft sees it and as a partition (null: none is open), and who leads
   // the group as far as this node knows.
@@ -103,6 +105,7 @@ class Broker final : public ClientApi, public PeerApi, public PeerSink {
   void ShowIdentity();
   void NoteStranger(const internal::v1::NodeIdentity& caller) const;
   std::optional<Peer> TakeStranger(NodeId node);
+  void RememberContact();
 
   const BrokerOptions options_;
   const BrokerSurroundings around_;
@@ -126,6 +129,8 @@ class Broker final : public ClientApi, public PeerApi, public PeerSink {
   BrokerState view_ FLOTILLA_GUARDED_BY(mutex_);
   std::optional<MemberCounters> counters_ FLOTILLA_GUARDED_BY(mutex_);
   internal::v1::JoinResponse met_ FLOTILLA_GUARDED_BY(mutex_);  // when this member registered last
+  // A member of an existing cluster that greeted while this node was in none. The next tick takes it.
+  mutable std::optional<internal::v1::NodeIdentity> contacted_by_ FLOTILLA_GUARDED_BY(mutex_);
   // Nodes of this cluster that greeted, and that the image does not have: they joined while this one was away.
   mutable std::map<NodeId, Peer> strangers_ FLOTILLA_GUARDED_BY(mutex_);
 };

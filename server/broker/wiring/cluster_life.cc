@@ -163,6 +163,7 @@ std::string ClusterLife::Describe() const {
   if (asks_) return "at another address than before: asks whether this node runs at " + state_.peer_address() + " still";
   if (birth_) return "founding a cluster";
   if (!last_problem_.empty()) return "the cluster rejected this node: " + last_problem_;
+  if (const Status contacted = CheckNotContacted(); !contacted.ok()) return std::string(contacted.message());
   const std::vector<std::string> seeds = OtherSeeds();
   const bool silent = std::all_of(seeds.begin(), seeds.end(), [this](const std::string& seed) { return silent_.contains(seed); });
   if (seeds.empty() || !silent) return "waiting for a cluster; if there is none yet, run `flotilla cluster init` once, on any node";
@@ -177,6 +178,29 @@ std::vector<std::string> ClusterLife::OtherSeeds() const {
     if (seed != options_.description.peer_address && !again) seeds.push_back(seed);
   }
   return seeds;
+}
+
+// --- In the place of a lost member
+
+void ClusterLife::ContactedBy(const internal::v1::NodeIdentity& member) {
+  if (this->member() || (!CheckNotContacted().ok() && state_.contacted_by().cluster_id() == member.cluster_id())) return;
+  internal::v1::NodeState state = state_;
+  *state.mutable_contacted_by() = member;
+  if (const Status saved = Remember(std::move(state)); !saved.ok()) return callbacks_.stop(saved);
+  LOG(WARNING) << "contacted_by_cluster cluster=" << UuidText(member.cluster_id()) << " address=" << member.peer_address();
+}
+
+Status ClusterLife::CheckNotContacted() const {
+  const internal::v1::NodeIdentity& member = state_.contacted_by();
+  if (!state_.has_contacted_by() || member.cluster_name() != options_.cluster_name) return {};
+  const std::string cluster = UuidText(member.cluster_id());
+  return Refuse(Refusal::kAlreadyInitialized,
+                "the node at " + options_.description.peer_address + " has replaced a member of cluster " + cluster +
+                    ", which still runs at " + member.peer_address() +
+                    ", and waits to join it. If that cluster has lost its majority, recover it with flotillad recover-metadata. To found "
+                    "a new cluster instead, stop all nodes, and run flotillad set-aside on each")
+      .With("cluster_id", cluster)
+      .With("address", member.peer_address());
 }
 
 // --- A cluster is born
@@ -245,6 +269,7 @@ void ClusterLife::OnSeed(const std::string& seed, const Result<std::string>& ans
 
 void ClusterLife::Plan() {
   if (!birth_->refusal.ok()) return EndBirth(birth_->refusal);
+  if (const Status contacted = CheckNotContacted(); !contacted.ok()) return EndBirth(contacted);
   // Ids are given in the order of the seeds, which is the same on all nodes.
   std::vector<metadata::FounderAnswer> founders;
   bool among_seeds = false;
@@ -329,8 +354,8 @@ void ClusterLife::AnswerBirth() {
 // By value: it often is the birth's own.
 void ClusterLife::EndBirth(Status status) {
   if (birth_->if_needed && RefusalOf(status) == Refusal::kAlreadyInitialized) {
-    status = Status(Reason::kNoLeader, "the cluster is already initialized, and this node has not joined it yet; " +
-                                           (last_problem_.empty() ? "retry in a few seconds" : last_problem_));
+    status = Status(Reason::kNoLeader, "the cluster is already initialized, and this node has not joined it yet; retry in a few seconds: " +
+                                           (last_problem_.empty() ? std::string(status.message()) : last_problem_));
   }
   const InitDone done = std::move(birth_->done);
   birth_.reset();
@@ -340,6 +365,7 @@ void ClusterLife::EndBirth(Status status) {
 // From now on this node is a founder of that cluster, whatever happens.
 Status ClusterLife::Found(const internal::v1::BootstrapRequest& plan, bool mine) {
   internal::v1::NodeState state = state_;
+  state.clear_contacted_by();
   state.set_cluster_id(plan.cluster_id());
   *state.mutable_founding() = plan;
   for (const internal::v1::FoundingMember& member : plan.members()) {
@@ -367,7 +393,7 @@ Status ClusterLife::CheckPlan(const internal::v1::BootstrapRequest& plan) const 
                                               "; was its disk wiped meanwhile? run `flotilla cluster init` again")
         .With("ours", options_.description.uuid.ToString());
   }
-  return {};
+  return CheckNotContacted();
 }
 
 Result<internal::v1::BootstrapResponse> ClusterLife::Bootstrap(const internal::v1::BootstrapRequest& request) {
@@ -460,6 +486,8 @@ void ClusterLife::Join() {
   } else {
     addresses = OtherSeeds();
     for (const internal::v1::FoundingMember& member : state_.metadata_members()) addresses.push_back(member.peer_address());
+    // The seeds may have lost their volumes too.
+    if (seed_is_empty_ && !CheckNotContacted().ok()) addresses.push_back(state_.contacted_by().peer_address());
   }
   if (addresses.empty()) return;
   internal::v1::JoinRequest request;
@@ -480,6 +508,7 @@ void ClusterLife::Refused(const std::string& address, const Status& status) {
   // Seeds that are not up or in no cluster either are what one waits for.
   const bool silent =
       RefusalOf(status) == Refusal::kNone && (status.reason() == Reason::kNoLeader || status.reason() == Reason::kOutcomeUnknown);
+  seed_is_empty_ |= RefusalOf(status) == Refusal::kNotInitialized;
   const bool waits = silent || RefusalOf(status) == Refusal::kNotInitialized;
   if (silent) silent_.insert_or_assign(address, address + ": " + std::string(status.message()));
   last_problem_ = waits ? "" : status.ToString();
@@ -498,6 +527,7 @@ void ClusterLife::OnJoined(const std::string& address, const Result<std::string>
   if (member()) callbacks_.met(response);
   if (member() || birth_) return;
   internal::v1::NodeState state = state_;
+  state.clear_contacted_by();
   state.set_cluster_id(response.cluster_id());
   state.set_node_id(response.node_id());
   state.set_metadata_incarnation(response.metadata_incarnation());

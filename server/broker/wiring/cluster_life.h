@@ -61,6 +61,9 @@ class ClusterLife {
   // From a founder.
   Result<internal::v1::BootstrapResponse> Bootstrap(const internal::v1::BootstrapRequest& request);
   void Tick();
+  // A member of an existing cluster expected another member at this address, so this node has replaced a lost volume. It remembers
+  // that, and takes no part in founding a second cluster.
+  void ContactedBy(const internal::v1::NodeIdentity& member);
   // Register anew.
   void Rejoin() { registered_ = false; }
   // For people: what it waits for.
@@ -110,6 +113,8 @@ class ClusterLife {
   void Join();
   void OnJoined(const std::string& address, const Result<std::string>& answer);
   Status CheckPlan(const internal::v1::BootstrapRequest& plan) const;
+  // ALREADY_INITIALIZED after ContactedBy.
+  Status CheckNotContacted() const;
   std::vector<std::string> OtherSeeds() const;
 
   const BrokerOptions& options_;
@@ -130,6 +135,7 @@ class ClusterLife {
   MonotonicTime heard_at_{};    // of a leader of the metadata
   bool joining_ = false;
   bool asks_ = false;
+  bool seed_is_empty_ = false;  // one has answered that it is in no cluster
   size_t next_seed_ = 0;
   MonotonicTime next_at_{};
   std::string last_problem_;

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <limits>
+#include <tuple>
 #include <utility>
 
 #include "server/broker/calls/group_view.h"
@@ -34,6 +35,10 @@ constexpr raft::Tick kStreamTicks = 10;
 constexpr raft::Tick kOpenAgainTicks = 20;
 // And so is the question whether the metadata is up to date, after a start.
 constexpr raft::Tick kConfirmAgainTicks = 10;
+// With a heartbeat and a sync, every replica has stored a commit index within a second.
+constexpr Duration kStoreCommitsEvery = std::chrono::milliseconds(500);
+// A message shows for this long which of two nodes runs at their address. The metadata decides otherwise.
+constexpr Duration kHeardAtAddressFor = std::chrono::seconds(5);
 
 raft::HostOptions HostOptionsOf(const BrokerOptions& options, const internal::v1::NodeState& state) {
   raft::HostOptions host;
@@ -99,6 +104,7 @@ Member::Member(const BrokerOptions& options, const BrokerSurroundings& around, s
                  .readers = around.readers,
                  .time = time_,
                  .leaders = leaders_,
+                 .compare = [this](GroupId group, LogComparisons::Done done) { comparisons_.CompareReplica(group, std::move(done)); },
                  .append_clock = &cluster_clock_,
                  .witness = &cluster_clock_,
                  .disks = &disk_space_gate_,
@@ -185,12 +191,14 @@ Member::Member(const BrokerOptions& options, const BrokerSurroundings& around, s
                          .unfit_to_lead = [this] { return !disk_.fitness().fit(); },
                          .store_problem = [this] { return tier_.StoreProblem(); },
                          .on_unknown = callbacks_.on_unknown}),
+      comparisons_(Context(), around.store, around.readers),
+      set_aside_(Context(), comparisons_, around.set_aside, around.readers),
       clock_watch_(Context(), cluster_clock_),
       disk_space_gate_(Context(), options.disk.reserve_bytes, options.disk_space),
       log_watch_(Context()),
-      services_{&clock_watch_, &topic_calls_,      &partition_calls_, &cluster_calls_, &consume_calls_,
-                &key_calls_,   &producer_calls_,   &group_calls_,     &lock_calls_,    &transaction_calls_,
-                &queue_calls_, &membership_calls_, &disk_space_gate_, &log_watch_,     &tier_},
+      services_{&clock_watch_, &topic_calls_, &partition_calls_,   &cluster_calls_, &consume_calls_,    &key_calls_,       &producer_calls_,
+                &group_calls_, &lock_calls_,  &transaction_calls_, &queue_calls_,   &membership_calls_, &disk_space_gate_, &log_watch_,
+                &tier_,        &comparisons_, &set_aside_},
       audit_writer_(MakeAuditWriter(ContextOfAccess())),
       provider_calls_(MakeProviderCalls(ContextOfAccess())),
       access_services_{MakeLoginCalls(ContextOfAccess()), MakeSecurityCalls(ContextOfAccess()), MakeQuotaReports(ContextOfAccess()),
@@ -246,6 +254,9 @@ Status Member::Open(bool campaign) {
     const raft::RaftCore* core = host_.Find(group);
     // Nobody else could lead.
     if (core->configuration().voters == std::vector{core->self()}) host_.Campaign(group);
+    comparisons_.CompareReplica(group, [this](const Status& contained) {
+      if (raft::IsDivergence(contained)) host_.FailGroup(metadata::kMetadataGroup, contained);
+    });
     return {};
   }
   return host_.CreateGroup({.group = group,
@@ -434,9 +445,16 @@ void Member::SetPeers() {
   if (LogIndex{met_.metadata_version()} > machine_.image()->version) add_all(met_.metadata_members());
   std::erase_if(strangers_, [&](const auto& stranger) { return peers.contains(stranger.first) || image().WasRemoved(stranger.first); });
   peers.insert(strangers_.begin(), strangers_.end());
-  // An address belongs to the node that took it last: its predecessor is gone.
+  // Nodes share an address after a volume was lost. It is usually the newest one that runs there, but the lost volume may come back.
+  const auto claim = [this](NodeId id) {
+    const metadata::Node* node = image().FindNode(id);
+    return std::tuple(id == heard_, node == nullptr || node->alive, id);
+  };
   std::map<std::string, NodeId> owners;
-  for (const auto& [id, peer] : peers) owners[peer.address] = id;
+  for (const auto& [id, peer] : peers) {
+    NodeId& owner = owners.try_emplace(peer.address, id).first->second;
+    if (claim(id) > claim(owner)) owner = id;
+  }
   std::vector<Peer> list;
   for (const auto& [id, peer] : peers) {
     if (owners.at(peer.address) == id) list.push_back(peer);
@@ -454,6 +472,13 @@ void Member::Meet(const internal::v1::JoinResponse& registered) {
 void Member::Meet(const Peer& stranger) {
   strangers_[stranger.id] = stranger;
   if (strangers_.size() > flotilla::limits::kNodesMax) strangers_.erase(strangers_.begin());
+  SetPeers();
+}
+
+void Member::HeardFrom(NodeId node) {
+  if (image().FindNode(node) == nullptr) return;
+  heard_ = node;
+  heard_until_ = time_.In(kHeardAtAddressFor);
   SetPeers();
 }
 
@@ -490,6 +515,12 @@ void Member::Tick() {
     open_again_ = raft::kNever;
     if (const Status opened = Open(false); !opened.ok()) callbacks_.on_halt(opened);
   }
+  if (heard_until_ <= host_.now()) {
+    heard_ = {};
+    heard_until_ = raft::kNever;
+    SetPeers();
+  }
+  if (host_.now() % time_.Ticks(kStoreCommitsEvery) == 0) ProtectLogs();
   controller_.Tick(host_.now());
   disk_.Tick();
   Confirm();
@@ -522,6 +553,12 @@ void Member::Tick() {
   if (host_.now() % kHandOverAgainTicks == 0 && stopping_) transfers_.HandOver();
 }
 
+// One replica that has less than it acknowledged shows that the whole disk went back in time, with the votes of all its replicas.
+void Member::ProtectLogs() {
+  host_.StoreCommits();
+  if (const Status rollback = replicas_.Rollback(); !rollback.ok()) callbacks_.on_halt(rollback);
+}
+
 std::vector<std::string> Member::Warnings() const {
   std::vector<std::string> warnings = options_.warnings();
   if (security::ModeOf(image()) == security::Mode::kOn) {
@@ -529,6 +566,7 @@ std::vector<std::string> Member::Warnings() const {
   }
   if (std::optional<std::string> warning = audit_writer_->Warning()) warnings.push_back(*std::move(warning));
   for (std::string& warning : provider_calls_->Warnings()) warnings.push_back(std::move(warning));
+  for (std::string& warning : set_aside_.Warnings()) warnings.push_back(std::move(warning));
   for (std::string& warning : disk_.Warnings()) warnings.push_back(std::move(warning));
   if (std::optional<std::string> stalled = log_watch_.Warning()) warnings.push_back(*std::move(stalled));
   if (std::optional<std::string> failing = tier_.Warning()) warnings.push_back(*std::move(failing));

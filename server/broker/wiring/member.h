@@ -26,8 +26,10 @@
 #include "server/broker/cluster/catch_up.h"
 #include "server/broker/cluster/cluster_clock.h"
 #include "server/broker/cluster/leadership_transfers.h"
+#include "server/broker/cluster/log_comparisons.h"
 #include "server/broker/cluster/membership_calls.h"
 #include "server/broker/cluster/replica_mover.h"
+#include "server/broker/cluster/set_aside_copies.h"
 #include "server/broker/data/fetch_session.h"
 #include "server/broker/data/forward_session.h"
 #include "server/broker/data/produce_session.h"
@@ -101,7 +103,7 @@ class Member final : private metadata::MetadataListener, private LeaderListener,
     std::function<internal::v1::NodeIdentity()> identity;
     // The cluster does not know this node (any more).
     std::function<void(const Status&)> on_unknown;
-    // Group 0 took this replica out of service, or the node was removed from the cluster: it has to stop.
+    // Group 0 took this replica out of service, the node's disk went back in time, or the node was removed: it has to stop.
     std::function<void(const Status&)> on_halt;
   };
   Member(const BrokerOptions& options, const BrokerSurroundings& around, security::Gate& gate, const internal::v1::NodeState& state,
@@ -141,6 +143,8 @@ class Member final : private metadata::MetadataListener, private LeaderListener,
   void Meet(const internal::v1::JoinResponse& registered);
   // This one says so itself. It is answered at its address until the cluster tells of it.
   void Meet(const Peer& stranger);
+  // A node that Knows() denies has sent a message. If it shares its address with another node, it is the one that runs there.
+  void HeardFrom(NodeId node);
   void Receive(raft::PeerMessage message) { replicas_.Receive(std::move(message)); }
   void OnForwardAnswer(NodeId from, ForwardAnswer answer) { dispatcher_.OnForwardAnswer(from, std::move(answer)); }
   void OnForwardBroken(NodeId to) { dispatcher_.OnForwardBroken(to); }
@@ -152,6 +156,7 @@ class Member final : private metadata::MetadataListener, private LeaderListener,
 
   // --- the end: streams end with SHUTTING_DOWN, and others take over what is led here.
   void BeginShutdown();
+  void StoreCommits() { host_.StoreCommits(); }
   bool leads_nothing() const { return transfers_.leads_nothing(); }
   bool audits() const { return audit_writer_->busy(); }
 
@@ -169,6 +174,7 @@ class Member final : private metadata::MetadataListener, private LeaderListener,
   void Confirm();
   void LookForSelf();
   void SetPeers();
+  void ProtectLogs();
   std::vector<std::string> Warnings() const;
 
   // metadata::MetadataListener: inside of group 0.
@@ -229,6 +235,8 @@ class Member final : private metadata::MetadataListener, private LeaderListener,
   TransactionCalls transaction_calls_;
   QueueCalls queue_calls_;
   MembershipCalls membership_calls_;
+  LogComparisons comparisons_;
+  SetAsideCopies set_aside_;
   ClockWatch clock_watch_;
   DiskSpaceGate disk_space_gate_;
   LogWatch log_watch_;
@@ -247,6 +255,8 @@ class Member final : private metadata::MetadataListener, private LeaderListener,
   std::vector<Peer> peers_;
   std::map<NodeId, Peer> strangers_;  // peers by their own word
   internal::v1::JoinResponse met_;    // when it registered last
+  NodeId heard_;                      // by HeardFrom, lately
+  raft::Tick heard_until_ = raft::kNever;
   uint64_t next_subscription_ = 1;
   std::map<std::string, Subscription*> subscriptions_;
   uint64_t next_watch_ = 1;

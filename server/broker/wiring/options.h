@@ -11,6 +11,7 @@
 #include "server/broker/cluster/membership_calls.h"
 #include "server/broker/disk/disk_fitness.h"
 #include "server/broker/node_file.h"
+#include "server/broker/set_aside_store.h"
 #include "server/coordinator/locks/limits.h"
 #include "server/metadata/image.h"
 #include "server/metadata/metadata_machine.h"
@@ -68,6 +69,8 @@ struct BrokerSurroundings {
   raft::Executor* providers = nullptr;
   // Null: this node has no object store. Its threads stop before the executor.
   const tier::Surroundings* tier = nullptr;
+  // Null: this node never sets data aside.
+  SetAsideStore* set_aside = nullptr;
 };
 
 }  // namespace flotilla::broker

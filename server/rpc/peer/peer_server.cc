@@ -42,6 +42,7 @@ constexpr Route kRoutes[] = {
     {"/flotilla.internal.v1.MembershipService/Report", Kind::kUnary},
     {"/flotilla.internal.v1.MembershipService/DescribeGroups", Kind::kUnary},
     {"/flotilla.internal.v1.MembershipService/InspectReplicas", Kind::kUnary},
+    {"/flotilla.internal.v1.MembershipService/CompareLogs", Kind::kUnary},
     {"/flotilla.internal.v1.MembershipService/TellDiskRoom", Kind::kUnary},
     {"/flotilla.internal.v1.MembershipService/ReserveProducerIds", Kind::kUnary},
     {"/flotilla.internal.v1.MembershipService/SettleReplicas", Kind::kUnary},

@@ -55,10 +55,17 @@ class ReplicasTest : public testing::Test {
     leaders_ = std::make_unique<LeaderTable>();
     replicas_ = std::make_unique<Replicas>(
         Replicas::Surroundings{
-            .host = *host_, .store = *store_, .executor = executor_, .readers = readers_, .time = time_, .leaders = *leaders_},
+            .host = *host_,
+            .store = *store_,
+            .executor = executor_,
+            .readers = readers_,
+            .time = time_,
+            .leaders = *leaders_,
+            .compare = [this](GroupId, std::function<void(const Status&)> done) { comparisons_.push_back(std::move(done)); }},
         NodeId{1}, partition::PartitionOptions{});
   }
   void Kill() {
+    comparisons_.clear();
     replicas_.reset();
     host_.reset();
     while (executor_.RunOne() || readers_.RunOne()) {
@@ -72,8 +79,15 @@ class ReplicasTest : public testing::Test {
     Boot();
   }
   void Settle() {
-    while (executor_.RunOne() || readers_.RunOne() || store_->SyncOnce()) {
+    while (executor_.RunOne() || readers_.RunOne() || store_->SyncOnce() || AnswerComparison()) {
     }
+  }
+  bool AnswerComparison() {
+    if (comparisons_.empty() || !leaders_answer_) return false;
+    const auto done = std::move(comparisons_.back());
+    comparisons_.pop_back();
+    done(*leaders_answer_);
+    return true;
   }
   void Ticks(uint64_t count) {
     for (; count > 0; --count) {
@@ -202,6 +216,8 @@ class ReplicasTest : public testing::Test {
   std::unique_ptr<raft::RaftHost> host_;
   std::unique_ptr<LeaderTable> leaders_;
   std::unique_ptr<Replicas> replicas_;
+  std::vector<std::function<void(const Status&)>> comparisons_;
+  std::optional<Status> leaders_answer_ = Status();  // nothing: the partition has no leader
   uint64_t boots_ = 0;
   uint64_t epoch_ = 0;
 };
@@ -253,6 +269,63 @@ TEST_F(ReplicasTest, AReplicaThatLeavesStaysUntilThatIsSettled) {
   Follow();
   EXPECT_FALSE(Open());
   EXPECT_EQ(Stored(), "none");
+}
+
+TEST_F(ReplicasTest, AReplicaThatWasMovedAwayStaysUntilTheLeaderHasItsRecords) {
+  BeginAndConfirm();
+  Create(3);
+  Follow();
+  leaders_answer_.reset();
+  Retarget({On(2), On(3), On(4, 1)});
+  SettleTarget();
+  Follow();
+  Ticks(100);
+  EXPECT_EQ(Stored(), "1.0");
+  leaders_answer_ = Status();
+  Settle();
+  EXPECT_EQ(Stored(), "none");
+}
+
+TEST_F(ReplicasTest, AMovedReplicaWithRecordsThatTheLeaderLacksIsKeptAndReportedUntilItsTopicIsDeleted) {
+  BeginAndConfirm();
+  Create(3);
+  Follow();
+  leaders_answer_ = raft::Divergence("entry 7");
+  Retarget({On(2), On(3), On(4, 1)});
+  SettleTarget();
+  Follow();
+  Ticks(100);
+  EXPECT_THAT(replicas_->Stopped(), testing::ElementsAre(testing::HasSubstr("orders/0: DATA_LOSS: entry 7")));
+  Restart();
+  BeginAndConfirm();
+  Ticks(100);
+  EXPECT_EQ(Stored(), "1.0");
+  EXPECT_THAT(replicas_->Stopped(), testing::ElementsAre(testing::HasSubstr("orders/0: DATA_LOSS: entry 7")));
+  EXPECT_THAT(replicas_->Damaged(), testing::IsEmpty());
+  Delete();
+  Follow();
+  Ticks(25);
+  EXPECT_EQ(Stored(), "none");
+}
+
+TEST_F(ReplicasTest, AReplicaThatDivergesStopsAfterARestartAndOnlyAUserRebuildsIt) {
+  leaders_answer_ = raft::Divergence("entry 7");
+  RestartUnconfirmedWithAReplica();
+  replicas_->Confirm();
+  EXPECT_TRUE(raft::IsDivergence(host_->Find(kPartition)->fault()));
+  EXPECT_THAT(replicas_->Damaged(), testing::IsEmpty());
+  Retarget({On(1, 1), On(2), On(3)}, metadata::record::MOVE_CAUSE_REBUILD);
+  Follow();
+  EXPECT_EQ(Stored(), "1.1");
+}
+
+TEST_F(ReplicasTest, AReplicaThatHasLessThanItAcknowledgedShowsARollback) {
+  BeginAndConfirm();
+  Create(3);
+  Follow();
+  EXPECT_TRUE(replicas_->Rollback().ok());
+  HearFromNode2(Term{5}, raft::Heartbeat{.commit = LogIndex{9}});
+  EXPECT_TRUE(raft::IsRollback(replicas_->Rollback()));
 }
 
 TEST_F(ReplicasTest, ADamagedReplicaIsBuiltAnewUnderANewName) {

@@ -271,7 +271,7 @@ TEST_F(NodeChangesTest, ARemovedNodeDoesNotComeBackWithItsData) {
   const Result<Decision> refused = scene_.Register({.cluster = UuidOf(1000), .claimed = NodeId{4}, .description = NodeCalled(4)});
   EXPECT_EQ(ReasonOf(refused), "NODE_REMOVED");
   EXPECT_EQ(refused.status().Detail("node_id"), "4");
-  EXPECT_THAT(TextOf(refused), HasSubstr("empty data directory"));
+  EXPECT_THAT(TextOf(refused), HasSubstr("flotillad set-aside"));
   EXPECT_EQ(ReasonOf(CheckIdentity({UuidOf(1000), NodeId{4}, UuidOf(4)}, scene_.image())), "NODE_REMOVED");
   EXPECT_EQ(scene_.Join(44), NodeId{5});
 }

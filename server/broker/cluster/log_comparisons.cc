@@ -1,0 +1,131 @@
+#include "server/broker/cluster/log_comparisons.h"
+
+#include <chrono>
+#include <map>
+#include <string>
+#include <utility>
+
+#include "server/broker/limits.h"
+#include "server/broker/replicas/committed_entry.h"
+
+namespace flotilla::broker {
+namespace {
+
+constexpr std::string_view kCompareLogs = "/flotilla.internal.v1.MembershipService/CompareLogs";
+// Each costs the leader a disk read, and its fetches wait for the same thread.
+constexpr size_t kComparedEntriesMax = 100;
+constexpr Duration kCompareAgainAfter = std::chrono::milliseconds(500);
+
+Status MissingAtLeader(const internal::v1::CommittedEntry& entry) {
+  return raft::Divergence("the leader of group " + std::to_string(entry.group()) + " lacks the committed entry " +
+                          std::to_string(entry.index()) + ", which ends at offset " + std::to_string(entry.end_offset()));
+}
+
+}  // namespace
+
+LogComparisons::LogComparisons(const MemberContext& member, const storage::LogReader& store, raft::BlockingExecutor& readers)
+    : member_(member), store_(store), readers_(readers) {
+  member_.board.Register(this, &LogComparisons::Serve, {.name = kCompareLogs, .repeatable = true});
+}
+
+void LogComparisons::Tick() {
+  requests_.remove_if([this](const Request& request) { return request.call.cancelled() || TryToAnswer(request); });
+  // An older image could lack a group that the cluster has.
+  if (!questions_.empty() && member_.replicas.confirmed()) AskLeaders();
+}
+
+// --- Asking
+
+void LogComparisons::Compare(const internal::v1::CommittedEntry& entry, Done done) {
+  questions_.push_back({.entry = entry, .done = std::move(done)});
+}
+
+void LogComparisons::CompareReplica(GroupId group, Done done) {
+  const Result<storage::GroupState> state = store_.Load(group);
+  if (!state.ok()) return member_.executor.Post([then = std::move(done), unreadable = state.status()] { then(unreadable); });
+  readers_.Post([this, group, commit = state->hard_state.commit, then = std::move(done)] {
+    member_.executor.Post([this, then, read = ReadCommittedEntry(store_, group, commit)] {
+      const std::optional<internal::v1::CommittedEntry> entry = read.ok() ? *read : std::nullopt;
+      entry ? Compare(*entry, then) : then(read.status());
+    });
+  });
+}
+
+void LogComparisons::AskLeaders() {
+  const metadata::Image& image = member_.image();
+  std::map<NodeId, std::vector<Question>> by_leader;
+  for (Question& question : std::exchange(questions_, {})) {
+    const GroupId group{question.entry.group()};
+    const NodeId leader = member_.leaders.Of(group).node;
+    if (group != metadata::kMetadataGroup && !image.groups.Contains(group)) {
+      // Group ids are never reused, so one below the next id belonged to a topic that a user has deleted.
+      const Status verdict =
+          group < image.next_group ? Status() : raft::Divergence("the cluster has no group " + std::to_string(group.value()));
+      member_.executor.Post([done = std::move(question.done), verdict] { done(verdict); });
+    } else if (question.ask_at > member_.time.now() || image.FindNode(leader) == nullptr || asked_.contains(leader) ||
+               by_leader[leader].size() == kComparedEntriesMax) {
+      questions_.push_back(std::move(question));
+    } else {
+      by_leader[leader].push_back(std::move(question));
+    }
+  }
+  for (auto& [leader, questions] : by_leader) {
+    internal::v1::CompareLogsRequest request;
+    for (const Question& question : questions) *request.add_entries() = question.entry;
+    asked_.insert(leader);
+    member_.network.Call(
+        image.FindNode(leader)->description.peer_address, kCompareLogs, request.SerializeAsString(), limits::kPeerCallTimeout,
+        [this, node = leader, asked = std::move(questions)](const Result<std::string>& answer) { OnAnswer(node, asked, answer); });
+  }
+}
+
+void LogComparisons::OnAnswer(NodeId leader, std::vector<Question> asked, const Result<std::string>& answer) {
+  asked_.erase(leader);
+  internal::v1::CompareLogsResponse response;
+  const bool answered = answer.ok() && response.ParseFromString(*answer) && response.matches_size() == std::ssize(asked);
+  int position = 0;
+  for (Question& question : asked) {
+    const internal::v1::LogMatch match = answered ? response.matches(position++) : internal::v1::LOG_MATCH_UNSPECIFIED;
+    if (match == internal::v1::LOG_MATCH_CONTAINED) {
+      question.done(Status());
+    } else if (match == internal::v1::LOG_MATCH_DIVERGED) {
+      question.done(MissingAtLeader(question.entry));
+    } else {
+      question.ask_at = member_.time.In(kCompareAgainAfter);
+      questions_.push_back(std::move(question));
+    }
+  }
+}
+
+// --- Answering
+
+void LogComparisons::Serve(PendingCall call, const internal::v1::CompareLogsRequest& message) {
+  if (const auto count = static_cast<size_t>(message.entries_size()); count > limits::kRequestItemsMax) {
+    return call.Fail(WrongField("entries", std::to_string(count) + " entries; the limit is " + std::to_string(limits::kRequestItemsMax)));
+  }
+  Request request{.call = call, .message = message, .beat = member_.host.Beat()};
+  if (!TryToAnswer(request)) requests_.push_back(std::move(request));
+}
+
+bool LogComparisons::TryToAnswer(const Request& request) {
+  std::vector<std::optional<LogIndex>> commits;  // of the groups that this node leads
+  for (const internal::v1::CommittedEntry& entry : request.message.entries()) {
+    const GroupId group{entry.group()};
+    const raft::RaftCore* core = member_.host.Find(group);
+    const bool leads = core != nullptr && core->leads_surely();
+    // A deposed leader lacks entries too.
+    if (leads && core->commit() < LogIndex{entry.index()} && !member_.host.LedSince(group, request.beat)) return false;
+    commits.push_back(leads ? std::optional(core->commit()) : std::nullopt);
+  }
+  readers_.Post([this, request, commits] {
+    internal::v1::CompareLogsResponse response;
+    for (const std::optional<LogIndex>& commit : commits) {
+      const internal::v1::CommittedEntry& entry = request.message.entries(response.matches_size());
+      response.add_matches(commit ? FindCommittedEntry(store_, *commit, entry) : internal::v1::LOG_MATCH_UNSPECIFIED);
+    }
+    member_.executor.Post([call = request.call, response] { call.RespondWith(response); });
+  });
+  return true;
+}
+
+}  // namespace flotilla::broker

@@ -1,0 +1,62 @@
+// Asks a group's leader whether its log contains what a copy on this node has committed, and answers that question for other nodes.
+//
+//   comparisons.CompareReplica(group, [](const Status& contained) { ... });
+//
+// Raft guarantees the answer yes. It is no only after a majority has lost data, for example when volumes were restored from snapshots.
+// The copy may then be the last one. Executor only.
+#pragma once
+
+#include <functional>
+#include <list>
+#include <optional>
+#include <set>
+#include <vector>
+
+#include "flotilla/internal/v1/peer.pb.h"
+#include "server/broker/service/member_context.h"
+
+namespace flotilla::broker {
+
+class LogComparisons final : public CallService {
+ public:
+  // Called once, in a later task, however long a leader takes to appear. OK: the leader's log contains the entry, or the topic was
+  // deleted. raft::IsDivergence: it does not.
+  using Done = std::function<void(const Status&)>;
+
+  // References outlive this.
+  LogComparisons(const MemberContext& member, const storage::LogReader& store, raft::BlockingExecutor& readers);
+
+  void Compare(const internal::v1::CommittedEntry& entry, Done done);
+  // Compares the stored replica, up to the commit index that it has stored now. Any other error: the replica cannot be read.
+  void CompareReplica(GroupId group, Done done);
+  void Tick() override;
+
+ private:
+  struct Question {
+    internal::v1::CommittedEntry entry;
+    Done done;
+    raft::Tick ask_at = 0;
+  };
+  // Another node's request. It waits until this node has confirmed that it leads the groups that seem to lack an entry.
+  struct Request {
+    PendingCall call;
+    internal::v1::CompareLogsRequest message;
+    uint64_t beat = 0;
+  };
+
+  void AskLeaders();
+  void OnAnswer(NodeId leader, std::vector<Question> asked, const Result<std::string>& answer);
+
+  void Serve(PendingCall call, const internal::v1::CompareLogsRequest& message);
+  // False: a leadership is not confirmed yet.
+  bool TryToAnswer(const Request& request);
+
+  const MemberContext member_;
+  const storage::LogReader& store_;
+  raft::BlockingExecutor& readers_;
+  std::vector<Question> questions_;  // not in flight
+  std::set<NodeId> asked_;           // each has one request in flight
+  std::list<Request> requests_;
+};
+
+}  // namespace flotilla::broker

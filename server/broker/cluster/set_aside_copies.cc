@@ -1,0 +1,120 @@
+#include "server/broker/cluster/set_aside_copies.h"
+
+#include <glog/logging.h>
+
+#include <algorithm>
+#include <chrono>
+#include <optional>
+
+#include "server/broker/replicas/committed_entry.h"
+
+namespace flotilla::broker {
+namespace {
+
+// Health notices within this time that an operator has deleted a copy.
+constexpr Duration kListCopiesEvery = std::chrono::seconds(2);
+constexpr size_t kNamedLogsMax = 10;
+
+std::string ListOfLogs(const std::map<GroupId, std::string>& logs) {
+  std::string text;
+  size_t count = 0;
+  for (const auto& [group, name] : logs) {
+    if (count == kNamedLogsMax) return text + " and " + std::to_string(logs.size() - count) + " more";
+    text += (count++ == 0 ? "" : ", ") + name;
+  }
+  return text;
+}
+
+}  // namespace
+
+void SetAsideCopies::Tick() {
+  if (store_ == nullptr || !member_.image().cluster || list_at_ > member_.time.now()) return;
+  list_at_ = raft::kNever;
+  readers_.Post([this] { member_.executor.Post([this, paths = store_->List()] { OnListed(paths); }); });
+}
+
+void SetAsideCopies::OnListed(const std::vector<std::string>& paths) {
+  // Only a start of the node adds copies.
+  if (!paths.empty()) list_at_ = member_.time.In(kListCopiesEvery);
+  std::erase_if(copies_, [&paths](const auto& copy) { return std::ranges::count(paths, copy.first) == 0; });
+  const std::optional<metadata::Cluster>& cluster = member_.image().cluster;
+  for (const std::string& path : paths) {
+    if (cluster && copies_.try_emplace(path).second) readers_.Post([this, path, own = cluster->id.ToString()] { Read(path, own); });
+  }
+}
+
+void SetAsideCopies::Read(const std::string& path, const std::string& own_cluster_id) {
+  std::vector<Log> logs;
+  const Status status = store_->Read(path, [&](const std::string& cluster_id, const storage::LogReader& reader) {
+    if (cluster_id.empty() || cluster_id == own_cluster_id) return ReadLogs(reader, &logs);
+    return Status(Reason::kDirectoryMismatch, "it belongs to cluster " + cluster_id);
+  });
+  member_.executor.Post([this, path, status, logs] { OnRead(path, status, logs); });
+}
+
+Status SetAsideCopies::ReadLogs(const storage::LogReader& logs, std::vector<Log>* out) {
+  for (const GroupId group : logs.Groups()) {
+    FLOTILLA_ASSIGN_OR_RETURN(const storage::GroupState state, logs.Load(group));
+    FLOTILLA_ASSIGN_OR_RETURN(const auto last, ReadCommittedEntry(logs, group, state.hard_state.commit));
+    if (last) out->push_back({.name = state.identity.label + " (group " + std::to_string(group.value()) + ")", .last = *last});
+  }
+  return {};
+}
+
+void SetAsideCopies::OnRead(const std::string& path, const Status& status, const std::vector<Log>& logs) {
+  const auto copy = copies_.find(path);
+  if (copy == copies_.end()) return;
+  copy->second.obstacle = status;
+  if (!status.ok()) return;
+  for (const Log& log : logs) {
+    const GroupId group{log.last.group()};
+    copy->second.pending.emplace(group, log.name);
+    comparisons_.Compare(log.last, [this, path, group](const Status& contained) { OnCompared(path, group, contained); });
+  }
+  DeleteIfRedundant(path);
+}
+
+void SetAsideCopies::OnCompared(const std::string& path, GroupId group, const Status& contained) {
+  const auto copy = copies_.find(path);
+  if (copy == copies_.end()) return;
+  auto log = copy->second.pending.extract(group);
+  LOG_IF(WARNING, !contained.ok()) << "set_aside_data_kept path=" << path << " reason=\"" << contained << '"';
+  if (!contained.ok()) copy->second.unique.insert(std::move(log));
+  DeleteIfRedundant(path);
+}
+
+void SetAsideCopies::DeleteIfRedundant(const std::string& path) {
+  const Copy& copy = copies_.at(path);
+  if (!copy.pending.empty() || !copy.unique.empty()) return;
+  CHECK(copy.obstacle.ok()) << "a copy that was not read cannot be compared";
+  readers_.Post([this, path] { member_.executor.Post([this, path, status = store_->Delete(path)] { OnDeleted(path, status); }); });
+}
+
+void SetAsideCopies::OnDeleted(const std::string& path, const Status& status) {
+  if (status.ok()) {
+    LOG(INFO) << "set_aside_data_deleted path=" << path << " reason=\"the cluster has all of it\"";
+    copies_.erase(path);
+  } else if (const auto copy = copies_.find(path); copy != copies_.end()) {
+    copy->second.obstacle = status;
+  }
+}
+
+std::vector<std::string> SetAsideCopies::Warnings() const {
+  std::vector<std::string> warnings;
+  for (const auto& [path, copy] : copies_) {
+    std::string text = "DATA_SET_ASIDE: " + path;
+    if (!copy.obstacle.ok()) {
+      text += " is kept: " + std::string(copy.obstacle.message());
+    } else if (!copy.unique.empty()) {
+      text += " has committed entries that the cluster lacks, in " + ListOfLogs(copy.unique);
+    } else if (!copy.pending.empty()) {
+      text += " is kept until the leaders of these logs confirm that they have its entries: " + ListOfLogs(copy.pending);
+    } else {
+      text += " is being compared with the cluster";
+    }
+    warnings.push_back(text + ". To save its records, run flotillad export-log " + path + " --group GROUP");
+  }
+  return warnings;
+}
+
+}  // namespace flotilla::broker
