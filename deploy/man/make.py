@@ -21,10 +21,10 @@ SIGHUP|reload the keys marked [reload]; an invalid file changes nothing
 """
 EXIT_DAEMON = """
 0|clean shutdown; verify: no damage found
-1|startup or storage failure; verify, dump-log, recover-metadata, reset-admin: the directory is unreadable or in use
+1|startup or storage failure; a command for a stopped node: the directory is unreadable or in use
 5|recover-metadata: nothing was changed
 64|usage error
-65|verify, dump-log, recover-metadata: the data is damaged
+65|verify, dump-log, export-log, recover-metadata: the data is damaged
 78|invalid configuration
 """
 EXIT_CLI = """
@@ -127,10 +127,11 @@ def daemon_page(program):
     out = header("flotillad", 8, "one node of a Flotilla cluster")
     out += [".SH SYNOPSIS", ".B flotillad", roff("--config FILE"), ".br", ".B flotillad", roff("verify DIRECTORY"), ".br", ".B flotillad",
             roff("dump-log DIRECTORY [--group G]"), ".br", ".B flotillad", roff("recover-metadata DIRECTORY [--i-accept-data-loss]"),
+            ".br", ".B flotillad", roff("export-log DIRECTORY --group G"), ".br", ".B flotillad", roff("set-aside DIRECTORY"),
             ".br", ".B flotillad", roff("reset-admin DIRECTORY")]
     out += [".SH DESCRIPTION", "Runs in the foreground, in the way that systemd's Type=notify expects: ready when its ports are "
             "open and what is on its disk is read. It does not wait for other nodes."]
-    out += [".SH OPTIONS", *help_.options(), ".SH COMMANDS", "For a node that is stopped. verify and dump-log change nothing in its directory; recover-metadata does only when told so."]
+    out += [".SH OPTIONS", *help_.options(), ".SH COMMANDS", "For a node that is stopped. verify, dump-log and export-log change nothing in its directory; recover-metadata does only when told so."]
     for path, inner in commands(program):
         out += [f'.SS "{roff(inner.usage)}"', roff(inner.about), *inner.options(but=["-h,"])]
     out += [".SH SIGNALS", *table(SIGNALS), ".SH FILES", *table(FILES), ".SH EXIT STATUS", *table(EXIT_DAEMON)]

@@ -54,7 +54,8 @@ if(TARGET flotillad AND TARGET flotilla_cli)
   flotilla_scenes(light mirror mirror_manual mirror_streams)
   flotilla_scenes(light tier tier_copies tier_store)
   # The longest first.
-  flotilla_scenes(scene nodes moves groups tls life producers recovery growth consumers metadata_recovery until_end upheaval bank)
+  flotilla_scenes(scene nodes moves groups tls life producers recovery growth consumers metadata_recovery until_end upheaval bank
+                  volumes)
   # Kafka clients against gateways (gateway_scene.py): every gateway_NAME_test.py.
   file(GLOB gateway_tests CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} gateway_*_test.py)
   list(TRANSFORM gateway_tests REPLACE "_test\\.py$" "")

@@ -178,7 +178,7 @@ class RejoinAfterRecoveryTest(ClusterTest):
     def setUpClass(cls):
         cls.cluster = cls.enterClassContext(Cluster(3, unused=2, settings={"node": {"rejoin_when_removed": True}}))
 
-    def test_only_a_node_that_was_really_removed_erases_its_data(self):
+    def test_only_a_node_that_was_really_removed_rejoins(self):
         op = Operations(self.cluster)
         older, *others, forgotten, removed = self.cluster.all_nodes
         older_id = op.id_of(older)

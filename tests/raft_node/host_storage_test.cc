@@ -23,6 +23,56 @@ TEST(HostStorageTest, NothingIsAcknowledgedBeforeItIsDurable) {
   EXPECT_EQ(cluster.ProposalReason(1, token), "OK");
 }
 
+TEST(HostStorageTest, CommitIndexesAreStoredInOneWriteAndOnlyWhenTheyHaveAdvanced) {
+  constexpr GroupId kOther{8};
+  HostCluster cluster(3);
+  for (const GroupId group : {kGroup, kOther}) {
+    cluster.CreateEverywhere(group);
+    cluster.WaitForLeader(group);
+    cluster.ProposeAll(1, {"a", "b"}, group);
+  }
+  cluster.Ticks(10);
+  const storage::MemoryStore& store = *cluster.node(2).store;
+  ASSERT_LT(store.Load(kGroup)->hard_state.commit, LogIndex{3});
+  const uint64_t syncs = store.Syncs().syncs;
+  for (int call = 0; call < 2; ++call) {
+    cluster.host(2).StoreCommits();
+    cluster.Settle();
+  }
+  EXPECT_EQ(store.Syncs().syncs, syncs + 1);
+  EXPECT_EQ(store.Load(kGroup)->hard_state.commit, LogIndex{3});
+  EXPECT_EQ(store.Load(kOther)->hard_state.commit, LogIndex{3});
+}
+
+TEST(HostStorageTest, TruncatedEntriesAreCounted) {
+  HostCluster cluster(3);
+  cluster.CreateEverywhere();
+  cluster.WaitForLeader();
+  cluster.Isolate(1);
+  cluster.ProposeAll(1, {"a", "b"});
+  cluster.Ticks(100);
+  cluster.Heal();
+  cluster.Ticks(100);
+  EXPECT_EQ(cluster.host(1).counters().entries_truncated, 2U);
+  EXPECT_EQ(cluster.host(2).counters().entries_truncated, 0U);
+}
+
+TEST(HostStorageTest, ASnapshotThatEndsBelowACommittedOffsetDoesNotReplaceTheLog) {
+  storage::GroupState state{.group = kGroup, .hard_state = {.term = Term{1}, .commit = LogIndex{5}}};
+  state.bounds.start = state.bounds.end = {.last = {.term = Term{1}, .index = LogIndex{5}}, .end_offset = Offset{1300}};
+  state.snapshot = {.anchor = state.bounds.start, .configuration = EncodeConfiguration(HostCluster::VotersOf({1, 2, 3}))};
+  const ReplicaId self{.node = NodeId{3}, .incarnation = 1};
+  const auto fault_after_snapshot_to = [&](uint64_t offset) {
+    RaftCore core({.group = kGroup, .self = self}, state, LogIndex{5}, Random(1), 0);
+    storage::SnapshotMeta meta = state.snapshot;
+    meta.anchor = {.last = {.term = Term{2}, .index = LogIndex{9}}, .end_offset = Offset{offset}};
+    core.Step({.group = kGroup, .from = {.node = NodeId{1}, .incarnation = 1}, .to = self, .term = Term{2}, .body = SnapshotInstall{meta}});
+    return core.fault();
+  };
+  EXPECT_TRUE(IsDivergence(fault_after_snapshot_to(1299)));
+  EXPECT_TRUE(fault_after_snapshot_to(1300).ok());
+}
+
 TEST(HostStorageTest, AppendsLeaveWhileTheOwnDiskStillWrites) {
   HostCluster cluster(3);
   cluster.CreateEverywhere();

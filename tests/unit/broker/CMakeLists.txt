@@ -7,6 +7,7 @@ flotilla_test(
           cluster_clock_test.cc
           cluster_life_test.cc
           commit_split_test.cc
+          committed_entry_test.cc
           dead_letter_test.cc
           disk_fitness_test.cc
           disk_forecast_test.cc
