@@ -205,6 +205,23 @@ class OneVolumeTest(VolumeScene):
         self.wait_until_health_is_ok()
         self.assertEqual(self.consumed(), list(range(1300)))
 
+    def test_a_copy_is_kept_if_compaction_prevents_the_comparison(self):
+        node = self.start()[2]
+        self.flotilla("topic", "create", "table", "-p", 1, "--set", "cleanup=compact", "--set", "compaction_lag_ms_max=1000")
+        self.flotilla("produce", "table", "-K", "=", typed="a=1\n")
+        node.stop()
+        said(run_daemon("set-aside", node.data_dir))
+        self.cluster.nodes = self.cluster.others(node)
+        end = int(stored_log(node.data_dir / "set-aside" / "1", "table/0")["LAST"])
+
+        def is_compacted_past_the_copy():
+            self.flotilla("produce", "table", "-K", "=", typed="a=2\n")
+            return all(int(stored_log(self.snapshot(other, 300), "table/0")["FIRST"]) > end for other in self.cluster.nodes)
+
+        wait_until("the log starts after the copy's end", is_compacted_past_the_copy)
+        self.join(node)
+        wait_until("health names the partition", lambda: "cannot be compared: table/0" in self.problems())
+
     def test_the_real_volume_returns_after_an_empty_one_has_joined(self):
         nodes = self.start()
         real = self.cluster.directory / "real"

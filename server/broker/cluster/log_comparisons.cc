@@ -88,6 +88,8 @@ void LogComparisons::OnAnswer(NodeId leader, std::vector<Question> asked, const 
     const internal::v1::LogMatch match = answered ? response.matches(position++) : internal::v1::LOG_MATCH_UNSPECIFIED;
     if (match == internal::v1::LOG_MATCH_CONTAINED) {
       question.done(Status());
+    } else if (match == internal::v1::LOG_MATCH_TRIMMED) {
+      question.done(Status(Reason::kTrimmed, "the leader's log starts after the entry, so the two cannot be compared"));
     } else if (match == internal::v1::LOG_MATCH_DIVERGED) {
       question.done(MissingAtLeader(question.entry));
     } else {

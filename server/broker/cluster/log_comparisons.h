@@ -20,7 +20,7 @@ namespace flotilla::broker {
 class LogComparisons final : public CallService {
  public:
   // Called once, in a later task, however long a leader takes to appear. OK: the leader's log contains the entry, or the topic was
-  // deleted. raft::IsDivergence: it does not.
+  // deleted. raft::IsDivergence: it does not. TRIMMED: it starts after the entry, so nobody can tell.
   using Done = std::function<void(const Status&)>;
 
   // References outlive this.

@@ -7,6 +7,8 @@
 #include <optional>
 
 #include "server/broker/replicas/committed_entry.h"
+#include "server/metadata/compacted_topics.h"
+#include "server/metadata/tiered_topics.h"
 
 namespace flotilla::broker {
 namespace {
@@ -23,6 +25,14 @@ std::string ListOfLogs(const std::map<GroupId, std::string>& logs) {
     text += (count++ == 0 ? "" : ", ") + name;
   }
   return text;
+}
+
+// Whether users can still read records that have left the log. Otherwise retention or a user has deleted them.
+bool KeepsTrimmedRecords(const metadata::Image& image, GroupId group) {
+  const metadata::PartitionKey* key = image.groups.Find(group);
+  const metadata::Topic* topic = key == nullptr ? nullptr : image.FindTopic(key->topic);
+  return topic != nullptr && topic->topic_namespace != metadata::kSystemNamespace &&
+         (metadata::IsCompacted(*topic) || metadata::IsTiered(*topic));
 }
 
 }  // namespace
@@ -78,14 +88,17 @@ void SetAsideCopies::OnCompared(const std::string& path, GroupId group, const St
   const auto copy = copies_.find(path);
   if (copy == copies_.end()) return;
   auto log = copy->second.pending.extract(group);
-  LOG_IF(WARNING, !contained.ok()) << "set_aside_data_kept path=" << path << " reason=\"" << contained << '"';
-  if (!contained.ok()) copy->second.unique.insert(std::move(log));
+  const bool trimmed = contained.reason() == Reason::kTrimmed;
+  if (trimmed ? KeepsTrimmedRecords(member_.image(), group) : !contained.ok()) {
+    LOG(WARNING) << "set_aside_data_kept path=" << path << " group=" << group << " reason=\"" << contained << '"';
+    (trimmed ? copy->second.unproven : copy->second.unique).insert(std::move(log));
+  }
   DeleteIfRedundant(path);
 }
 
 void SetAsideCopies::DeleteIfRedundant(const std::string& path) {
   const Copy& copy = copies_.at(path);
-  if (!copy.pending.empty() || !copy.unique.empty()) return;
+  if (!copy.pending.empty() || !copy.unique.empty() || !copy.unproven.empty()) return;
   CHECK(copy.obstacle.ok()) << "a copy that was not read cannot be compared";
   readers_.Post([this, path] { member_.executor.Post([this, path, status = store_->Delete(path)] { OnDeleted(path, status); }); });
 }
@@ -109,6 +122,9 @@ std::vector<std::string> SetAsideCopies::Warnings() const {
       text += " has committed entries that the cluster lacks, in " + ListOfLogs(copy.unique);
     } else if (!copy.pending.empty()) {
       text += " is kept until the leaders of these logs confirm that they have its entries: " + ListOfLogs(copy.pending);
+    } else if (!copy.unproven.empty()) {
+      text += " is kept, because these logs were compacted or tiered since, and cannot be compared: " + ListOfLogs(copy.unproven) +
+              ". Delete it, unless a majority of the nodes has lost data";
     } else {
       text += " is being compared with the cluster";
     }

@@ -1,7 +1,7 @@
 // Deletes the data that this node has set aside, once the cluster is shown to have all of it. Until then, health names it.
 //
-// A copy is deleted as a whole, and only if each of its logs is contained in the log of that group's leader. Any other copy stays until
-// an operator deletes it. Executor only.
+// A copy is deleted as a whole, and only if each of its logs is contained in the log of that group's leader, or has expired there. Any
+// other copy stays until an operator deletes it. Executor only.
 #pragma once
 
 #include <map>
@@ -29,9 +29,10 @@ class SetAsideCopies final : public CallService {
     internal::v1::CommittedEntry last;
   };
   struct Copy {
-    Status obstacle;                         // it cannot be read or deleted, or is another cluster's
-    std::map<GroupId, std::string> pending;  // the names of the logs that are being compared
-    std::map<GroupId, std::string> unique;   // and of those with entries that the cluster lacks
+    Status obstacle;                          // it cannot be read or deleted, or is another cluster's
+    std::map<GroupId, std::string> pending;   // the names of the logs that are being compared
+    std::map<GroupId, std::string> unique;    // and of those with entries that the cluster lacks
+    std::map<GroupId, std::string> unproven;  // and of those whose records the leader has compacted or tiered since
   };
 
   static Status ReadLogs(const storage::LogReader& logs, std::vector<Log>* out);

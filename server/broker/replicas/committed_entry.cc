@@ -21,16 +21,18 @@ Result<std::optional<internal::v1::CommittedEntry>> ReadCommittedEntry(const sto
 }
 
 internal::v1::LogMatch FindCommittedEntry(const storage::LogReader& logs, LogIndex commit, const internal::v1::CommittedEntry& wanted) {
-  const auto contained_if = [](bool holds) { return holds ? internal::v1::LOG_MATCH_CONTAINED : internal::v1::LOG_MATCH_DIVERGED; };
   const GroupId group{wanted.group()};
   const LogIndex index{wanted.index()};
   if (index > commit) return internal::v1::LOG_MATCH_DIVERGED;
   const Result<std::optional<internal::v1::CommittedEntry>> found = ReadCommittedEntry(logs, group, index);
   const Result<storage::LogBounds> bounds = logs.Bounds(group);
   if (!found.ok() || !bounds.ok()) return internal::v1::LOG_MATCH_UNSPECIFIED;
-  if (const std::optional<internal::v1::CommittedEntry>& entry = *found) return contained_if(entry->checksum() == wanted.checksum());
+  if (const std::optional<internal::v1::CommittedEntry>& entry = *found) {
+    return entry->checksum() == wanted.checksum() ? internal::v1::LOG_MATCH_CONTAINED : internal::v1::LOG_MATCH_DIVERGED;
+  }
   // Retention, compaction or tiering has moved the log start past it. A log that continues the entry has no lower term or offset.
-  return contained_if(bounds->start.last.term >= Term{wanted.term()} && bounds->start.end_offset >= Offset{wanted.end_offset()});
+  const bool follows = bounds->start.last.term >= Term{wanted.term()} && bounds->start.end_offset >= Offset{wanted.end_offset()};
+  return follows ? internal::v1::LOG_MATCH_TRIMMED : internal::v1::LOG_MATCH_DIVERGED;
 }
 
 }  // namespace flotilla::broker

@@ -353,8 +353,8 @@ Status Replicas::CheckDispensable(GroupId group, ReplicaId here) {
 void Replicas::OnCompared(GroupId group, ReplicaId here, const Status& contained) {
   const auto found = dispensable_.find(group);
   if (found == dispensable_.end() || Here(group) != here) return;
-  // A damaged replica is no copy. Its move has shown that the others are whole.
-  found->second = IsDamage(contained) ? Status() : contained;
+  // Raft would replace a replica behind the leader's log start too, and a damaged one is no copy. The move has shown the others whole.
+  found->second = contained.reason() == Reason::kTrimmed || IsDamage(contained) ? Status() : contained;
   StopIfDiverged(group, here, contained);
   Look(group);
 }

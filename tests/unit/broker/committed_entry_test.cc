@@ -60,11 +60,11 @@ TEST(CommittedEntryTest, AnotherRecordWithTheSameIndexTermAndOffsetIsNotContaine
   EXPECT_EQ(CommittedLog({"a", "b", "c"}).Find(CommittedLog({"a", "x"})), LOG_MATCH_DIVERGED);
 }
 
-TEST(CommittedEntryTest, ATrimmedEntryIsContainedUnlessTheLogStartsBelowItsOffset) {
+TEST(CommittedEntryTest, ATrimmedEntryDivergesOnlyIfTheLogStartsBelowItsOffset) {
   CommittedLog leader({"a", "b", "c"});
   leader.TrimAll();
   internal::v1::CommittedEntry trimmed = CommittedLog({"a", "b"}).Last();
-  EXPECT_EQ(leader.Find(trimmed), LOG_MATCH_CONTAINED);
+  EXPECT_EQ(leader.Find(trimmed), internal::v1::LOG_MATCH_TRIMMED);
   trimmed.set_end_offset(1300);
   EXPECT_EQ(leader.Find(trimmed), LOG_MATCH_DIVERGED);
 }

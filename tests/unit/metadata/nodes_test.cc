@@ -120,6 +120,19 @@ TEST_F(RegistrationTest, ACopyOfALivingNodeIsRefusedWithBothAddresses) {
   EXPECT_TRUE(scene_.Register({.cluster = UuidOf(1000), .claimed = NodeId{2}, .description = upgraded}).ok());
 }
 
+TEST_F(RegistrationTest, NoRefusalAdvisesGivingUpAVolume) {
+  NodeDescription swapped = NodeCalled(2);
+  swapped.peer_address = "n3:9651";
+  const RegisterNode from_another_node{.cluster = UuidOf(1000), .claimed = NodeId{2}, .description = swapped};
+  const RegisterNode from_another_cluster{.cluster = UuidOf(1001), .claimed = NodeId{2}, .description = NodeCalled(7)};
+  const RegisterNode with_an_unknown_id{.cluster = UuidOf(1000), .claimed = NodeId{9}, .description = NodeCalled(7)};
+  const RegisterNode with_a_taken_id{.cluster = UuidOf(1000), .claimed = NodeId{2}, .description = NodeCalled(7)};
+  for (const RegisterNode& request : {from_another_node, from_another_cluster, with_an_unknown_id, with_a_taken_id}) {
+    EXPECT_THAT(TextOf(scene_.Register(request)), testing::AllOf(HasSubstr("which keeps the data"), testing::Not(HasSubstr("empty"))));
+  }
+  EXPECT_THAT(TextOf(scene_.Register(from_another_node)), HasSubstr("swap them back"));
+}
+
 TEST_F(RegistrationTest, TheMetadataLeaderMayMove) {
   NodeDescription moved = NodeCalled(2);
   moved.peer_address = "elsewhere:9651";
