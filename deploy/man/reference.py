@@ -311,7 +311,7 @@ def metrics_page(node: Node, gateway: str) -> str:
                   "with unfinished jobs. A node reports its first 100 users. The standby of an election counts as a lock waiter."),
         metrics_table(node_metrics(node)),
         "## Gateway",
-        "A [Kafka gateway](gateway.md) serves the same three pages at `metrics.listen`.",
+        "A [Kafka gateway](gateway.md) serves `/metrics`, `/healthz` and `/readyz` at `metrics.listen`.",
         metrics_table(gateway_metrics(gateway, node)))
 
 
