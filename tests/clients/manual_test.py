@@ -63,7 +63,7 @@ class ManualTest(ClusterTest):
             group_pb2_grpc.GroupServiceStub(self.client.channel).DeleteGroup(group_pb2.DeleteGroupRequest(group="billing", force=True))
         except grpc.RpcError as failure:
             self.assertEqual(failure.code(), grpc.StatusCode.NOT_FOUND)
-        config = {"transactions": "true"} if self._testMethodName.startswith(("test_transactions_", "test_queues_write_")) else {}
+        config = {"transactions": "true"} if self._testMethodName.startswith(("test_transactions_", "test_queue_patterns_write_")) else {}
         for topic in ("orders", "invoices"):
             self.client.create_topic(topic, 1, 1, config=config)
         self.assert_written(self.client.write("orders", b"two apples"))
@@ -89,12 +89,12 @@ class ManualTest(ClusterTest):
         with Driver([drivers.installed("python") / "venv/bin/python", "-c", code]):
             self.await_invoice()
 
-    def test_queues_request_and_reply(self):
+    def test_queue_patterns_request_and_reply(self):
         if self.language != "pip":
             self.skipTest("the example is in Python")
         for topic in ("quotes", "quotes.shop"):
             self.client.create_topic(topic, 1, 1, config={"transactions": "true"})
-        section = (manual.DOCS / "queues.md").read_text().partition("## Request and reply")[2]
+        section = (manual.DOCS / "queue-patterns.md").read_text().partition("## Request and reply")[2]
         pricing, shop = re.findall(r"```python\n(.*?)```", section.replace("127.0.0.1:9650", self.nodes[0].address), re.S)[:2]
         python = drivers.installed("python") / "venv/bin/python"
         with Driver([python, "-c", pricing]), Driver([python, "-c", shop]) as caller:

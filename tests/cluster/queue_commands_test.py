@@ -1,4 +1,4 @@
-"""The `flotilla queue` commands on a real node, and the examples of client/docs/queues.md as they stand there."""
+"""The `flotilla queue` commands on a real node, and the examples of the manual's pages on queues as they stand there."""
 import json
 import os
 import pathlib
@@ -17,7 +17,8 @@ from nodes import PATIENCE_S, cli, spawn, wait_until
 from open_transactions import TransactionalProducer
 from scene import main
 
-MANUAL = (pathlib.Path(__file__).resolve().parents[2] / "client/docs/queues.md").read_text()
+DOCS = pathlib.Path(__file__).resolve().parents[2] / "client/docs"
+MANUAL = (DOCS / "queues.md").read_text() + (DOCS / "queue-patterns.md").read_text()
 # Writes its pid to the file `started`, and waits for the file `go`.
 HELD = "echo $$ > started; until [ -e go ]; do sleep 0.05; done"
 
