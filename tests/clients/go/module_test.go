@@ -47,7 +47,7 @@ func TestServiceOfTheManualEndsCleanlyOnSIGTERM(t *testing.T) {
 	orders, invoices := filledTopic(t, client, 1, 3), t.Name()+".invoices"
 	_, err := client.CreateTopic(t.Context(), invoices, nil)
 	must(err)
-	text, err := os.ReadFile(filepath.Join(module, "../docs/languages.md"))
+	text, err := os.ReadFile(filepath.Join(module, "README.md"))
 	must(err)
 	source := regexp.MustCompile("(?s)```go\n(package main.*?)```").FindStringSubmatch(string(text))[1]
 	names := strings.NewReplacer("127.0.0.1:9650", nodes[0].address, `"billing"`, strconv.Quote(orders), `"orders"`, strconv.Quote(orders),
