@@ -172,10 +172,11 @@ void CollectTier(const broker::TierCounters& tier, http::MetricWriter& writer) {
   const tier::StoreCounters& store = tier.store;
   for (const auto& [operation, count] :
        {std::pair{"get", store.reads}, {"put", store.writes}, {"list", store.lists}, {"delete", store.deletes}}) {
-    writer.Counter("flotilla_tier_requests_total", "Number of requests to the object store, without retries and the marker's.",
+    writer.Counter("flotilla_tier_requests_total",
+                   "Number of requests to the object store. Retries and requests for the cluster's marker are not counted.",
                    {{"operation", operation}}, Number(count));
   }
-  writer.Counter("flotilla_tier_request_failures_total", "Number of these requests that failed.", {}, Number(store.failures));
+  writer.Counter("flotilla_tier_request_failures_total", "Number of requests to the object store that failed.", {}, Number(store.failures));
   writer.Counter("flotilla_tier_uploaded_bytes_total", "Bytes written to the object store.", {}, Number(store.written_bytes));
   writer.Counter("flotilla_tier_downloaded_bytes_total", "Bytes read from the object store.", {}, Number(store.read_bytes));
   writer.Gauge("flotilla_tier_cache_bytes", "Bytes in the cache for reads from the object store.", {}, Number(tier.cache_bytes));

@@ -214,7 +214,8 @@ class InstallTest(unittest.TestCase):
         page = self.page("flotilla.1")
         for command in ("cluster init", "cluster balance", "node drain", "topic create", "produce", "consume", "partition move"):
             self.assertIn(f'.SS "flotilla {command} ', page)
-        for option in ("--config", "--check-config", "--print-default-config", "verify", "dump-log", "--payloads", "recover-metadata"):
+        for option in ("--config", "--check-config", "--print-default-config", "verify", "dump-log", "--payloads", "recover-metadata",
+                       "export-log", "set-aside"):
             self.assertIn(option, self.page("flotillad.8"))
 
     @needs("man")
