@@ -455,7 +455,8 @@ TEST_F(ReplicasTest, AReplicaThatIsWantedAgainWhileItGoesIsMadeThen) {
   Follow();
   Retarget({On(2), On(3), On(4, 1)});
   SettleTarget();
-  replicas_->Follow(scene_.shared());  // its end waits for the disk
+  replicas_->Follow(scene_.shared());
+  ASSERT_TRUE(AnswerComparison());  // its end waits for the disk
   Retarget({On(2), On(3), On(1, 2)});
   Follow();
   EXPECT_TRUE(Open());
