@@ -1,12 +1,15 @@
-// The node's view of the store: it counts requests, and refuses writes and deletions without a lease. Any thread.
+// The node's view of the store: it counts and times requests, and refuses writes and deletions without a lease. Any thread.
 #pragma once
 
 #include <atomic>
 #include <cstdint>
+#include <list>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "storage/base/clock.h"
+#include "storage/base/mutex.h"
 #include "storage/objects/object_store.h"
 
 namespace flotilla::tier {
@@ -22,6 +25,12 @@ struct StoreCounters {
   uint64_t written_bytes = 0;
 };
 
+struct StoreRequest {
+  std::string what;  // "write NAME"
+  MonotonicTime began;
+  MonotonicTime stalled_at;
+};
+
 class GuardedStore final : public objects::Store {
  public:
   // Both outlive this.
@@ -33,6 +42,8 @@ class GuardedStore final : public objects::Store {
   // For the marker itself.
   objects::Store& unguarded() { return store_; }
   StoreCounters counters() const;
+  // The oldest request in flight that has taken much longer than its size explains.
+  std::optional<StoreRequest> Stalled() const;
 
   Status Put(const std::string& name, const Bytes& content) override;
   Result<Bytes> Get(const std::string& name, size_t bytes_max) override;
@@ -42,6 +53,9 @@ class GuardedStore final : public objects::Store {
 
  private:
   Status CheckLease() const;
+  // Returns `send()`, and lists the request as in flight meanwhile.
+  template <typename Send>
+  auto Timed(const std::string& what, uint64_t bytes, const Send& send);
   void Count(std::atomic<uint64_t>& requests, const Status& status);
   Result<Bytes> CountRead(Result<Bytes> read);
 
@@ -55,6 +69,8 @@ class GuardedStore final : public objects::Store {
   std::atomic<uint64_t> failures_ = 0;
   std::atomic<uint64_t> read_bytes_ = 0;
   std::atomic<uint64_t> written_bytes_ = 0;
+  mutable Mutex mutex_;
+  std::list<StoreRequest> in_flight_ FLOTILLA_GUARDED_BY(mutex_);  // oldest first
 };
 
 }  // namespace flotilla::tier

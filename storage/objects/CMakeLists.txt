@@ -4,6 +4,6 @@ flotilla_library(flotilla_object_store SOURCES object_store.cc PUBLIC flotilla_b
 find_library(FLOTILLA_CURL curl REQUIRED) # libcurl4-openssl-dev
 flotilla_library(
   flotilla_objects
-  SOURCES credentials.cc directory_store.cc s3_protocol.cc s3_store.cc stores.cc
+  SOURCES credentials.cc directory_store.cc interruptible_store.cc s3_protocol.cc s3_store.cc stores.cc
   PUBLIC flotilla_object_store
   PRIVATE flotilla_tls ${FLOTILLA_CURL})

@@ -68,7 +68,10 @@ Status WriteStoreFile(const std::filesystem::path& path, std::string_view conten
     if (written < 0 && errno != EINTR) return StoreFileError("write", path);
     if (written > 0) content.remove_prefix(static_cast<size_t>(written));
   }
-  return fsync(file.get()) == 0 ? Status() : StoreFileError("sync", path);
+  if (fsync(file.get()) != 0) return StoreFileError("sync", path);
+  // A verification then reads the medium, and not this machine's page cache.
+  posix_fadvise(file.get(), 0, 0, POSIX_FADV_DONTNEED);
+  return {};
 }
 
 Result<Bytes> ReadStoreFile(const StoreDescriptor& file, const std::filesystem::path& path, ByteRange range) {

@@ -22,6 +22,9 @@ constexpr int kS3AttemptsMin = 3;
 constexpr Duration kS3BackoffMin = std::chrono::milliseconds(50);
 constexpr Duration kS3BackoffMax = std::chrono::seconds(5);
 constexpr Duration kS3InterruptGrace = std::chrono::seconds(2);
+// An attempt fails when it is slower than this for S3Options.timeout. Its deadline is twice the timeout, plus its size at this speed.
+constexpr long kS3BytesPerSecondMin = 16L << 10;
+constexpr long kS3DeadlineSecondsMax = 24L * 60 * 60;  // libcurl rejects a value that overflows in milliseconds
 // A page lists 1,000 keys of at most 1 KiB. An error's body is much smaller.
 constexpr size_t kS3XmlBytesMax = size_t{16} << 20;
 constexpr long kS3ReceiveBufferBytes = 256L << 10;
@@ -179,6 +182,8 @@ class S3Store final : public Store {
     if (!credentials.ok()) return StoreError(Failure::kDenied, std::string(credentials.status().message()));
     const auto headers = Headers(request, *credentials);
     const long timeout_s = std::max<long>(1, std::chrono::ceil<std::chrono::seconds>(options_.timeout).count());
+    const size_t bytes = request.body != nullptr ? request.body->size() : request.response_bytes_max;
+    const long deadline_s = 2 * timeout_s + static_cast<long>(bytes / kS3BytesPerSecondMin);
     S3Body body{.content = {}, .bytes_max = std::max(request.response_bytes_max, kS3XmlBytesMax)};
     if (request.range) body.content.reserve(request.range->bytes);
     std::function<bool()> ends = [this, grace_end = clock_.Now() + kS3InterruptGrace] {
@@ -190,7 +195,8 @@ class S3Store final : public Store {
     curl_easy_setopt(curl, CURLOPT_HTTPHEADER, headers.get());
     curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
     curl_easy_setopt(curl, CURLOPT_CONNECTTIMEOUT, timeout_s);
-    curl_easy_setopt(curl, CURLOPT_LOW_SPEED_LIMIT, 1L);
+    curl_easy_setopt(curl, CURLOPT_TIMEOUT, std::min(deadline_s, kS3DeadlineSecondsMax));
+    curl_easy_setopt(curl, CURLOPT_LOW_SPEED_LIMIT, kS3BytesPerSecondMin);
     curl_easy_setopt(curl, CURLOPT_LOW_SPEED_TIME, timeout_s);
     curl_easy_setopt(curl, CURLOPT_ERRORBUFFER, detail);
     curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, &ReceiveS3Body);

@@ -2,6 +2,7 @@
 
 #include <cstdlib>
 #include <initializer_list>
+#include <utility>
 
 namespace flotilla::objects {
 namespace {
@@ -29,7 +30,8 @@ Result<std::unique_ptr<Store>> OpenStore(const StoreOptions& options, const Cloc
     }
     if (location.starts_with("~/"))
       return Status(Reason::kInvalidArgument, "the shell did not expand '" + location + "'; write the full path");
-    return NewDirectoryStore(location, options.shared_mount);
+    std::unique_ptr<Store> directory = NewDirectoryStore(location, options.shared_mount);
+    return options.shared_mount ? NewInterruptibleStore(std::move(directory)) : std::move(directory);
   }
   const std::string path = location.substr(kS3Scheme.size());
   const size_t slash = path.find('/');

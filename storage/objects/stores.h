@@ -26,7 +26,7 @@ struct S3Options {
   Credentials credentials;
   std::string credentials_file;  // if set, it is read for each request instead
   std::string ca_file;
-  Duration timeout = std::chrono::seconds(30);  // without progress
+  Duration timeout = std::chrono::seconds(30);  // without progress; an attempt's deadline follows from it and its size
   std::function<bool()> interrupted = [] { return false; };
 };
 
@@ -39,6 +39,7 @@ struct StoreOptions {
   std::string ca_file = {};
   Duration timeout = std::chrono::seconds(30);
   // Put creates no top folder in a directory. So it fails when a mount is lost, and writes nothing below the mount point.
+  // Shutdown also ends the requests that wait for a hung mount.
   bool shared_mount = false;
   // Any thread. Once it is true, a request is not retried and gets two seconds, which is enough to clean up.
   std::function<bool()> interrupted = [] { return false; };
@@ -48,6 +49,8 @@ struct StoreOptions {
 Result<std::unique_ptr<Store>> OpenStore(const StoreOptions& options, const Clock& clock);
 Result<std::unique_ptr<Store>> NewS3Store(const S3Options& options, const Clock& clock);
 std::unique_ptr<Store> NewDirectoryStore(std::string directory, bool shared_mount);
+// Runs each request of `store` on a thread of its own, which Shutdown abandons. For a directory, whose calls never return on a hung mount.
+std::unique_ptr<Store> NewInterruptibleStore(std::unique_ptr<Store> store);
 
 // Parses lines such as "AWS_ACCESS_KEY_ID=...", or the default profile of an AWS credentials file. No error shows a value.
 Result<Credentials> ParseCredentials(std::string_view text);

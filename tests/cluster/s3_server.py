@@ -1,5 +1,6 @@
 """An S3 server in memory, on loopback, after S3's API reference: it checks signatures, pages its listings and can throttle."""
 import base64
+import contextlib
 import datetime
 import hashlib
 import hmac
@@ -31,8 +32,8 @@ def signature_of(method, url, headers, signed_names):
 
 
 class S3Server(http.server.ThreadingHTTPServer):
-    """`fault(method, path)` returns None, (status, code), "drop" to close the connection, "stall" never to respond, or "wrong" to
-    change a byte of an object that is read."""
+    """`fault(method, path)` returns None, (status, code), "drop" to close the connection, "stall" never to respond, "crawl" to
+    respond with ten bytes a second for ever, or "wrong" to change a byte of an object that is read."""
 
     def __init__(self, host="127.0.0.1"):
         super().__init__((host, 0), _Handler)
@@ -80,6 +81,15 @@ class _Handler(http.server.BaseHTTPRequestHandler):
         part = memoryview(content)[int(asked[1]):int(asked[2]) + 1] if asked else content
         self.respond(206 if asked else 200, bytes(part[:-1]) + bytes([part[-1] ^ 1]) if wrong else part)
 
+    def crawl(self):
+        self.send_response(200)
+        self.send_header("Content-Length", str(1 << 20))
+        self.end_headers()
+        self.close_connection = True
+        with contextlib.suppress(ConnectionError):
+            while not self.server.closing.wait(0.1):
+                self.wfile.write(b" ")
+
     def refuse(self, status, code):
         self.respond(status, f"<Error><Code>{code}</Code><Message>Refused.</Message></Error>".encode())
 
@@ -103,6 +113,8 @@ class _Handler(http.server.BaseHTTPRequestHandler):
         if fault in ("drop", "stall"):
             self.server.closing.wait(0 if fault == "drop" else None)
             self.close_connection = True
+        elif fault == "crawl":
+            self.crawl()
         elif fault and fault != "wrong":
             self.refuse(*fault)
         elif not self.is_signed(url, body):
