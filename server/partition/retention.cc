@@ -206,6 +206,8 @@ Offset Retention::EndOfOlderThan(int64_t age_ms) const { return JudgeRetention(m
 void Retention::MoveStart(Offset expired_end) {
   const Offset log_start = std::min(expired_end, context_.machine.last_stable_offset());
   if (log_start <= context_.machine.log_start()) return;
+  CHECK(!context_.config.shelved);  // a deleted topic can be undeleted with all its records
+  CHECK(context_.machine.leadership().surely);
   const raft::Proposal proposal{.kind = storage::EntryKind::kTrim, .payload = EncodeTrim(log_start)};
   const Result<LogIndex> index = context_.handle.Propose(proposal, 0, *this);
   busy_ = index.ok();

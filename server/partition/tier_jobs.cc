@@ -9,8 +9,9 @@ namespace flotilla::partition {
 namespace {
 
 constexpr size_t kUploadReadBytes = 4 * limits::kMiB;
-// Footers that one job reads back, so that a long backlog is evicted in steps.
+// One job stops verifying at either limit, so that a long backlog is evicted in steps, each soon after its verification.
 constexpr size_t kEvictedObjectsMax = 64;
+constexpr uint64_t kEvictedBytesMax = 64 * limits::kMiB;
 // For each level of the manifest.
 constexpr size_t kSurveySamples = 16;
 
@@ -39,16 +40,27 @@ Result<bool> AddToObject(const UploadJob& job, tier::ObjectBuilder* builder) {
   return true;
 }
 
-Result<tier::ManifestChange> RewindBefore(const EvictionJob& job, const tier::Extent& lost) {
-  tier::ManifestChange change{.expected_end = job.manifest.uploaded_end().offset,
-                              .from = Offset{},
-                              .references = {},
-                              .end = {.offset = lost.first, .bytes_before = lost.bytes_before}};
-  FLOTILLA_ASSIGN_OR_RETURN(const std::vector<tier::References> path, job.objects.PathTo(job.manifest.references(), lost.end - 1));
-  for (const tier::References& level : path) {
-    change.references.insert(change.references.end(), level.begin(), tier::FirstEndingAfter(level, lost.first));
+// Rewinds to the object at the local start, or to its group if the footer that lists the group is damaged.
+Result<EvictionJob::Outcome> RewindManifest(const EvictionJob& job, const Status& damage) {
+  tier::ManifestChange change{.expected_end = job.manifest.uploaded_end().offset, .from = Offset{}, .references = {}, .end = {}};
+  tier::Extent lost;
+  for (tier::References level = job.manifest.references();;) {
+    const auto next = tier::FirstEndingAfter(level, job.local_start);
+    if (next == level.cend()) return damage;
+    change.references.insert(change.references.end(), level.cbegin(), next);
+    lost = next->extent;
+    if (next->level == 0) break;
+    const Result<tier::Footer> footer = job.objects.ReadFooter(*next);
+    if (footer.status().reason() == Reason::kObjectDamaged) break;
+    FLOTILLA_RETURN_IF_ERROR(footer.status());
+    level = footer->groups[next->level - 1];
   }
-  return change;
+  const tier::Boundary& evicted_end = job.manifest.local_start();
+  const bool partly_evicted = lost.first < evicted_end.offset;
+  // Evicted records cannot be uploaded again. That matters until the log start offset has passed them.
+  if (partly_evicted && job.local_start == evicted_end.offset) return damage;
+  change.end = partly_evicted ? evicted_end : tier::Boundary{.offset = lost.first, .bytes_before = lost.bytes_before};
+  return EvictionJob::Outcome{.kept = lost, .rewind = EvictionJob::Rewind{.damage = damage, .change = std::move(change)}};
 }
 
 template <typename Items>
@@ -72,21 +84,22 @@ Result<UploadJob::Outcome> UploadJob::operator()() const {
 Result<EvictionJob::Outcome> EvictionJob::operator()() const {
   Outcome outcome;
   size_t verified = 0;
+  uint64_t verified_bytes = 0;
   const auto verify = [&](const tier::Reference& object) -> Result<bool> {
     if (!rule.Evicts(object.extent)) return outcome.kept = object.extent, false;
-    const Status read = objects.ReadFooter(object).status();
-    if (read.reason() == Reason::kObjectDamaged && verified == 0) {
-      FLOTILLA_ASSIGN_OR_RETURN(outcome.rewind, RewindBefore(*this, object.extent));
-      return false;
-    }
-    FLOTILLA_RETURN_IF_ERROR(read);
+    const Offset next = outcome.verified_end ? outcome.verified_end->offset : local_start;
+    if (object.extent.first > next)
+      return Status(Reason::kDataLoss, "the manifest has no object with offset " + std::to_string(next.value()));
+    FLOTILLA_RETURN_IF_ERROR(objects.Verify(object));
     outcome.verified_end = {.offset = object.extent.end, .bytes_before = object.extent.bytes_end()};
-    return ++verified < kEvictedObjectsMax;
+    verified_bytes += object.footer_position;
+    return ++verified < kEvictedObjectsMax && verified_bytes < kEvictedBytesMax;
   };
   const Result<bool> walked =
       objects.Walk(manifest.references(), [this](const tier::Extent& extent) { return extent.end > local_start; }, verify);
-  if (!walked.ok() && verified == 0) return walked.status();
-  return outcome;
+  if (walked.ok() || verified != 0) return outcome;
+  if (walked.status().reason() == Reason::kObjectDamaged) return RewindManifest(*this, walked.status());
+  return walked.status();
 }
 
 Result<SurveyJob::Outcome> SurveyJob::operator()() const {

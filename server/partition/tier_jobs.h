@@ -47,13 +47,17 @@ struct EvictionRule {
   }
 };
 
-// Reads back the footers of the oldest local objects, as long as the rule evicts them.
+// Verifies the whole content of the oldest local objects, as long as the rule evicts them.
 struct EvictionJob {
+  // The first object is missing or damaged. `change` removes it and all later ones from the manifest, so that they are uploaded again.
+  struct Rewind {
+    Status damage;
+    tier::ManifestChange change;
+  };
   struct Outcome {
     std::optional<tier::Boundary> verified_end = {};
-    std::optional<tier::Extent> kept = {};  // the first object that the rule does not evict
-    // The store has lost the first object. This change forgets it and all later ones, so that they are uploaded again.
-    std::optional<tier::ManifestChange> rewind = {};
+    std::optional<tier::Extent> kept = {};  // the first object that the rule does not evict, or the damaged one
+    std::optional<Rewind> rewind = {};
   };
 
   tier::PartitionObjects objects;

@@ -10,6 +10,9 @@ namespace flotilla::partition {
 namespace {
 
 constexpr Duration kTieringRetryAfter = std::chrono::seconds(2);
+// Limits of an upload's size and interval while a disk is nearly full. Lower ones would flood the store with tiny objects.
+constexpr uint64_t kLowSpaceUploadBytes = limits::kMiB;
+constexpr int64_t kLowSpaceUploadIntervalMillis = 10'000;
 
 }  // namespace
 
@@ -36,8 +39,12 @@ bool Tiering::EvictBefore(Offset end) {
 Status Tiering::problem() const {
   const std::optional<DamagedRead>& damaged = context_.damaged_read;
   if (damaged && damaged->offset >= context_.machine.log_start()) return damaged->status;
-  const auto* failed = std::ranges::find_if(leading_.attempts, [](const Attempts& task) { return !task.problem.ok(); });
-  return failed == leading_.attempts.end() ? Status() : failed->problem;
+  Status all;
+  for (const Attempts& task : leading_.attempts) {
+    if (task.problem.ok()) continue;
+    all = all.ok() ? task.problem : Status(all.reason(), std::string(all.message()) + "; " + std::string(task.problem.message()));
+  }
+  return all;
 }
 
 Duration Tiering::waiting_for() const { return leading_.waiting_since ? now() - *leading_.waiting_since : Duration::zero(); }
@@ -47,8 +54,10 @@ Duration Tiering::waiting_for() const { return leading_.waiting_since ? now() - 
 bool Tiering::MayUseStore() const { return context_.around.remote != nullptr && context_.around.remote->store().leased(); }
 
 bool Tiering::Begin(Task task, bool due) {
-  if (!due) attempts(task).problem = {};
+  if (!due && (task != Task::kEvict || !AwaitsReplacement())) attempts(task).problem = {};
   if (!due || now() < attempts(task).retry_at) return false;
+  CHECK(idle());
+  CHECK_NE(leading_.term, Term{});
   running_ = {.task = task, .term = leading_.term};
   return true;
 }
@@ -65,6 +74,8 @@ bool Tiering::End(const Status& status) {
 
 // A proposal that fails leaves its object in the store, because the entry may still be committed.
 void Tiering::Propose(Bytes payload) {
+  CHECK(idle());
+  CHECK_EQ(leading_.term, context_.handle.term());
   const Result<LogIndex> index = context_.handle.Propose({.kind = storage::EntryKind::kControl, .payload = std::move(payload)}, 0, *this);
   proposing_ = index.ok();
   if (!index.ok()) OnProposal(0, index.status(), {});
@@ -98,8 +109,11 @@ bool Tiering::UploadDue() {
   }
   if (!leading_.waiting_since) leading_.waiting_since = now();
   const std::optional<uint64_t> waiting = WaitingBytes();
-  const bool fills_object = context_.around.remote != nullptr && (!waiting || *waiting >= context_.around.remote->options().object_bytes);
-  return fills_object || waiting_for() / std::chrono::milliseconds(1) >= config.upload_interval_ms;
+  const int64_t waited_ms = waiting_for() / std::chrono::milliseconds(1);
+  if (waited_ms >= config.upload_interval_ms) return true;
+  if (context_.around.remote == nullptr) return false;
+  if (!waiting || *waiting >= context_.around.remote->options().object_bytes) return true;
+  return ShortOfSpace() && (*waiting >= kLowSpaceUploadBytes || waited_ms >= kLowSpaceUploadIntervalMillis);
 }
 
 void Tiering::Upload() {
@@ -122,6 +136,9 @@ void Tiering::Upload() {
                            .topic = context_.config.tiering->topic,
                            .log_start = machine.log_start(),
                            .groups = machine.manifest().GroupsToFold(remote.options().group_size)}};
+  CHECK(!machine.has_compaction_state());
+  CHECK_LT(job.from, job.end);
+  CHECK_LE(job.end, machine.last_stable_offset());
   remote.Upload(std::move(job), WhileAlive(alive_, std::bind_front(&Tiering::OnUploaded, this, std::move(start))));
 }
 
@@ -131,6 +148,7 @@ void Tiering::OnUploaded(const UploadStart& start, const Result<UploadJob::Outco
   const bool was_trimmed = reason == Reason::kTrimmed || reason == Reason::kOffsetOutOfRange;
   if (!End(was_trimmed ? Status() : outcome.status()) || was_trimmed) return;
   const std::optional<tier::Reference>& reference = outcome->reference;
+  if (AwaitsReplacement()) leading_.oldest_local.reset();
   if (outcome->reached_end) {
     leading_.uploaded_bytes = start.applied_bytes;
   } else if (leading_.uploaded_bytes) {
@@ -144,11 +162,17 @@ void Tiering::OnUploaded(const UploadStart& start, const Result<UploadJob::Outco
 
 // --- Evictions
 
+bool Tiering::ShortOfSpace() const {
+  const DiskGate* disks = context_.around.disks;
+  return context_.around.remote->short_of_space() || (disks != nullptr && disks->SpareBytes());
+}
+
+bool Tiering::AwaitsReplacement() const { return leading_.oldest_local && leading_.oldest_local->end > UploadFrom(); }
+
 EvictionRule Tiering::RuleOfEviction() const {
   const TieringConfig& config = *context_.config.tiering;
   const tier::Boundary& uploaded = context_.machine.manifest().uploaded_end();
-  const DiskGate* disks = context_.around.disks;
-  if (context_.around.remote->short_of_space() || (disks != nullptr && disks->SpareBytes())) return {.end = uploaded.offset};
+  if (ShortOfSpace()) return {.end = uploaded.offset};
   EvictionRule rule{.end = leading_.evict_before};
   if (config.local_retention_ms >= 0) {
     // An early eviction loses nothing, so any append time is believed. The time index covers a clock that was ahead.
@@ -175,6 +199,7 @@ bool Tiering::EvictionDue() const {
 
 void Tiering::Evict() {
   const PartitionMachine& machine = context_.machine;
+  CHECK(!context_.config.tiering->paused);
   context_.around.remote->Maintain(
       EvictionJob{
           .objects = *context_.Objects(), .manifest = machine.manifest(), .local_start = machine.local_start(), .rule = RuleOfEviction()},
@@ -182,16 +207,23 @@ void Tiering::Evict() {
 }
 
 void Tiering::OnVerified(const Result<EvictionJob::Outcome>& outcome) {
-  if (!End(outcome.status())) return;
+  // A verification may outlast the lease.
+  if (!End(outcome.status()) || !MayUseStore()) return;
   leading_.oldest_local = outcome->kept;
-  if (outcome->verified_end) return Propose(tier::EncodeEviction(*outcome->verified_end));
-  if (!outcome->rewind) return;
-  LOG(WARNING) << "tiering_uploads_again group=" << context_.around.group << " offset=" << outcome->rewind->end.offset
-               << " reason=\"the store has lost the object\"";
+  const std::optional<EvictionJob::Rewind>& rewind = outcome->rewind;
+  if (outcome->verified_end) {
+    CHECK(!rewind);
+    return Propose(tier::EncodeEviction(*outcome->verified_end));
+  }
+  if (!rewind) return;
+  LOG(WARNING) << "tiering_uploads_again group=" << context_.around.group << " offset=" << rewind->change.end.offset << " reason=\""
+               << rewind->damage << '"';
+  attempts(Task::kEvict).problem = objects::Prefixed(rewind->damage, "records stay local until they are uploaded again");
   leading_.uploaded_bytes.reset();
   leading_.gaps_end = {};
-  attempts(Task::kEvict).retry_at = now() + kTieringRetryAfter;
-  Propose(tier::EncodeManifestChange(*outcome->rewind));
+  // The pause also gives the replacement a later modification time, which S3 counts in seconds.
+  for (Attempts& task : leading_.attempts) task.retry_at = now() + kTieringRetryAfter;
+  Propose(tier::EncodeManifestChange(rewind->change));
 }
 
 // --- Deletions
@@ -206,6 +238,7 @@ bool Tiering::DeletionDue() {
 }
 
 void Tiering::Delete() {
+  CHECK_LE(leading_.delete_before, context_.machine.log_start());
   context_.around.remote->Maintain([objects = *context_.Objects(), log_start = leading_.delete_before,
                                     term = leading_.term] { return objects.DeleteBefore(log_start, term); },
                                    WhileAlive(alive_, std::bind_front(&Tiering::OnDeleted, this)));

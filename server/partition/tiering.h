@@ -24,7 +24,7 @@ class Tiering final : private raft::ProposalSink {
   bool EvictBefore(Offset end);
 
   // --- valid on the leader
-  // Why the last attempt of a task that is still due has failed; or a damaged object, until it is read or trimmed.
+  // Why the last attempts of the tasks that are still due have failed; or a damaged object, until it is read, replaced or trimmed.
   Status problem() const;
   // How long records have been waiting for their upload.
   Duration waiting_for() const;
@@ -75,6 +75,10 @@ class Tiering final : private raft::ProposalSink {
   void Upload();
   void OnUploaded(const UploadStart& start, const Result<UploadJob::Outcome>& outcome);
 
+  // Whether this node's disk, or another one that replicates its writes, is nearly full.
+  bool ShortOfSpace() const;
+  // Whether the object at the local start was found damaged, and its records are not uploaded again yet.
+  bool AwaitsReplacement() const;
   EvictionRule RuleOfEviction() const;
   bool EvictionDue() const;
   void Evict();

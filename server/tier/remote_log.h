@@ -27,7 +27,7 @@ class RemoteLog {
   ColdReads& reads() { return reads_; }
   uint64_t NewObjectNumber() { return random_.Next(); }
 
-  // Whether the node's disk is so full that all uploaded records should be evicted.
+  // Whether the node's disk is so full that records should be uploaded early, and evicted at once.
   bool short_of_space() const { return short_of_space_; }
   void SetShortOfSpace(bool is_short) { short_of_space_ = is_short; }
 

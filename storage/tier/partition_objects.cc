@@ -9,6 +9,8 @@ namespace {
 constexpr size_t kDeletionsMax = 1000;
 // Nearly every footer is smaller.
 constexpr uint64_t kFooterGuessBytes = uint64_t{64} << 10;
+// What one request of a verification reads, unless a single block is larger.
+constexpr uint64_t kVerifyReadBytes = uint64_t{8} << 20;
 
 // Without the marker, the store is another one or a lost mount, and what it lacks proves nothing.
 Status CheckMarkerExists(objects::Store& store, const std::string& folder) {
@@ -80,6 +82,17 @@ Result<std::vector<storage::Entry>> PartitionObjects::ReadBlocks(const ObjectId&
   return Read(object, range, [blocks](const Bytes& bytes) { return DecodeBlocks(bytes, blocks); });
 }
 
+Status PartitionObjects::Verify(const Reference& reference) const {
+  FLOTILLA_ASSIGN_OR_RETURN(const Footer footer, ReadFooter(reference));
+  for (auto first = footer.blocks.begin(); first != footer.blocks.end();) {
+    const auto fits = [first](const Block& block) { return block.position + block.size - first->position <= kVerifyReadBytes; };
+    const auto end = std::partition_point(first + 1, footer.blocks.end(), fits);
+    FLOTILLA_RETURN_IF_ERROR(ReadBlocks(reference.object, {first, end}).status());
+    first = end;
+  }
+  return {};
+}
+
 Result<bool> PartitionObjects::Walk(const References& references, const Wanted& wanted, const Visit& visit) const {
   for (const Reference& reference : references) {
     if (!wanted(reference.extent)) continue;
@@ -127,6 +140,7 @@ Result<bool> PartitionObjects::DeleteBefore(Offset log_start, Term term) const {
 }
 
 Result<bool> EmptyFolder(objects::Store& store, const std::string& folder) {
+  CHECK_EQ(std::ranges::count(folder, '/'), 2) << folder;
   FLOTILLA_ASSIGN_OR_RETURN(const std::vector<objects::ObjectInfo> listed, store.List(folder, kDeletionsMax));
   for (const objects::ObjectInfo& info : listed) FLOTILLA_RETURN_IF_ERROR(store.Delete(info.name));
   FLOTILLA_RETURN_IF_ERROR(CheckMarkerExists(store, folder));

@@ -28,6 +28,8 @@ class PartitionObjects {
   Result<Footer> ReadFooter(const ObjectId& object, uint64_t size_bytes) const;
   // Consecutive blocks of the object, with one request.
   Result<std::vector<storage::Entry>> ReadBlocks(const ObjectId& object, std::span<const Block> blocks) const;
+  // Reads the whole object, and verifies the checksums of its footer and of every entry.
+  Status Verify(const Reference& reference) const;
 
   // Visits the objects in order, until `visit` returns false. Skips the objects and groups that are not `wanted`. Returns whether it
   // reached the end.
@@ -49,7 +51,7 @@ class PartitionObjects {
   std::string folder_;
 };
 
-// Deletes objects below `folder`. Returns false if more are left.
+// Deletes objects below `folder`, which is a TopicFolder. Returns false if more are left.
 Result<bool> EmptyFolder(objects::Store& store, const std::string& folder);
 
 }  // namespace flotilla::tier

@@ -13,9 +13,10 @@ namespace flotilla::tier {
 struct StoredObject {
   ObjectId id;
   uint64_t size_bytes = 0;
+  int64_t modified_time_ms = 0;
 
-  // Higher for later records.
-  auto rank() const { return std::tuple(id.term, id.end, id.random); }
+  // Higher for later records. Of two uploads of the same records the later one wins, because it may replace a damaged object.
+  auto rank() const { return std::tuple(id.term, id.end, modified_time_ms, id.random); }
 };
 
 // The offsets [first, end) of a log, and the object that they are read from.

@@ -28,6 +28,11 @@ def some_values(count, size=2000, seed=1):
     return [chance.randbytes(size) for _ in range(count)]
 
 
+def with_flipped_bit(content):
+    """The bit is in the first record of an object."""
+    return content[:100] + bytes([content[100] ^ 1]) + content[101:]
+
+
 def run(cluster, *arguments, code=0, environment=None, timeout_s=4 * PATIENCE_S):
     """The standard output; with another exit code than 0, the standard error too."""
     command = [cli(), *(["-b", cluster.addresses()] if cluster else []), *map(str, arguments)]
@@ -98,6 +103,11 @@ class TierScene(GatewayScene):
     def write_and_evict(self, count=200):
         values = self.write(some_values(count))
         wait_until_evicted(self.client, self.topic)
+        return values
+
+    def write_and_upload(self, count=200):
+        values = self.write(some_values(count))
+        wait_until("all is uploaded", lambda: details_of(self.client, self.topic)[0].tier.uploaded_end_offset == count)
         return values
 
     def objects(self, partition=0):

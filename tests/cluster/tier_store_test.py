@@ -7,8 +7,9 @@ import threading
 import s3_server
 from backup_scene import clean_environment
 from nodes import PATIENCE_S, cli, spawn, wait_until
-from scene import main
-from tier_scene import TierScene, details_of, some_values, tier_settings, wait_until_evicted, warnings_of, write_credentials
+from scene import long_scene, main
+from tier_scene import (TierScene, details_of, some_values, tier_settings, wait_until_evicted, warnings_of, with_flipped_bit,
+                        write_credentials)
 
 
 class FaultyS3Test(TierScene):
@@ -52,6 +53,32 @@ class FaultyS3Test(TierScene):
         self.assertEqual(self.client.values(self.topic), self.values)
         self.assertEqual(faults, [])
         self.assertIn(self.topic, self.run_on(None, "tier", "verify", self.place))
+
+    def test_a_damaged_object_is_named_and_stays_local_while_it_cannot_be_replaced(self):
+        self.alter("local_retention_ms=-1")
+        self.values += self.write([b"x" * 200])
+        wait_until("it is uploaded", lambda: details_of(self.client, self.topic)[0].tier.uploaded_end_offset == 201)
+        name = max(name for name in self.server.objects if self.topic_id in name)
+        content, time = self.server.objects[name]
+        self.server.objects[name] = (with_flipped_bit(content), time)
+        self.server.fault = lambda method, path: (403, "AccessDenied") if method == "PUT" and path.endswith(".log") else None
+        self.alter("local_retention_ms=0")
+        file = name.rpartition("/")[2]
+        wait_until("health names both", lambda: any(file in text and "AccessDenied" in text for text in warnings_of(self.client)))
+        self.assertEqual(details_of(self.client, self.topic)[0].tier.local_start_offset, 200)
+        self.assertEqual(self.client.values(self.topic), self.values)
+        self.fail_with(None)
+        wait_until_evicted(self.client, self.topic)
+        wait_until("health has recovered", lambda: not warnings_of(self.client))
+        self.assertEqual(self.client.values(self.topic), self.values)
+
+    @long_scene
+    def test_a_crawling_upload_times_out_and_is_retried(self):
+        faults = ["crawl"]
+        self.server.fault = lambda method, path: faults.pop() if faults and method == "PUT" and path.endswith(".log") else None
+        self.write([b"later"])
+        wait_until_evicted(self.client, self.topic)
+        self.assertEqual(faults, [])
 
     def test_an_interrupt_ends_a_command_that_waits_for_the_store(self):
         asked = threading.Event()

@@ -15,7 +15,7 @@ from open_transactions import TransactionalProducer
 from operations import Operations
 from queue_scene import Queue
 from scene import main
-from tier_scene import TierScene, details_of, some_values, wait_until_evicted, warnings_of
+from tier_scene import TierScene, details_of, some_values, wait_until_evicted, warnings_of, with_flipped_bit
 
 EARLIEST, EARLIEST_LOCAL, LATEST_TIERED = -2, -4, -5
 
@@ -109,19 +109,29 @@ class TierTest(TierScene):
 
     def test_an_object_that_is_lost_before_its_eviction_is_uploaded_again(self):
         self.create_tiered(local_retention_ms=-1)
-        values = self.write(some_values(200))
-        wait_until("all is uploaded", lambda: details_of(self.client, self.topic)[0].tier.uploaded_end_offset == 200)
+        values = self.write_and_upload()
         self.objects()[1].unlink()
         self.alter("local_retention_ms=0")
         wait_until_evicted(self.client, self.topic)
         self.assertEqual(self.client.values(self.topic), values)
+
+    def test_objects_that_are_damaged_before_their_eviction_are_replaced(self):
+        self.create_tiered(local_retention_ms=-1)
+        values = self.write_and_upload()
+        for damaged in self.objects()[1:]:
+            damaged.write_bytes(with_flipped_bit(damaged.read_bytes()))
+        self.run_on(None, "tier", "verify", self.place, "--topics", self.topic, code=1)
+        self.alter("local_retention_ms=0")
+        wait_until_evicted(self.client, self.topic)
+        self.assertEqual(self.client.values(self.topic), values)
+        self.run_on(None, "tier", "verify", self.place, "--topics", self.topic)
 
     def test_a_damaged_object_is_named_and_stops_no_replica(self):
         self.create_tiered()
         values = self.write_and_evict()
         first = self.objects()[0]
         good = first.read_bytes()
-        first.write_bytes(good[:100] + bytes([good[100] ^ 1]) + good[101:])
+        first.write_bytes(with_flipped_bit(good))
         error = self.client.fetch(self.topic).error
         self.assert_error(error, "OBJECT_DAMAGED", first.name, first_offset=0)
         self.assertTrue(self.client.fetch(self.topic, offset=int(error.metadata["end_offset"])).batches)

@@ -69,7 +69,7 @@ Result<CatalogReader::ListedCluster> CatalogReader::List() {
     const std::optional<Offset> start = tier::ParseStartFileName(parts[3]);
     if (!partition || *partition >= kStoredPartitionsMax || (!object && !start)) continue;
     Listed& listed = clusters[std::string(parts[0])][std::string(parts[1])][*partition];
-    if (object) listed.objects.push_back({.id = *object, .size_bytes = info.size_bytes});
+    if (object) listed.objects.push_back({.id = *object, .size_bytes = info.size_bytes, .modified_time_ms = info.modified_time_ms});
     listed.deleted_before = std::max(listed.deleted_before, start.value_or(Offset{}));
   }
   if (!wanted.empty()) {

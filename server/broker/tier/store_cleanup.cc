@@ -1,5 +1,7 @@
 #include "server/broker/tier/store_cleanup.h"
 
+#include <glog/logging.h>
+
 #include <algorithm>
 #include <functional>
 #include <utility>
@@ -28,6 +30,7 @@ void StoreCleanup::Tick() {
   }
   const auto due = std::ranges::min_element(sweeps_, {}, [](const auto& row) { return row.second.next_at; });
   if (busy_ || now < due->second.next_at || !remote_.store().leased()) return;
+  CHECK(!member_.image().topics.Contains(due->first)) << due->first.ToString();  // a topic id is never reused
   busy_ = true;
   const std::string folder = tier::TopicFolder(member_.image().cluster->id.ToString(), due->first.ToString());
   remote_.Maintain([store = &remote_.store(), folder] { return tier::EmptyFolder(*store, folder); },

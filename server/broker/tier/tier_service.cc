@@ -45,7 +45,7 @@ void TierService::Tick() {
   failing_seconds_ = Cause().empty() ? 0 : failing_seconds_ + 1;
   if (store_ == nullptr) return;
   store_->cleanup.Tick();
-  // Evictions begin before health warns about the disk.
+  // Early uploads and evictions begin before health warns about the disk.
   const auto warn_free_percent = static_cast<uint64_t>(100 - IntegerOf(metadata::EffectiveSetting(member_.image(), "disk_warn_percent")));
   const DiskSpace space = around_.disk_space();
   store_->remote.SetShortOfSpace(space.free_bytes < space.total_bytes / 200 * 3 * warn_free_percent);
@@ -63,6 +63,8 @@ void TierService::TakeSurvey() {
     const Status problem = partition.tiering().problem();
     if (problem.ok()) return;
     ++survey.failing;
+    // Damage is no transient error, so health reports it at once.
+    if (problem.reason() == Reason::kObjectDamaged) failing_seconds_ = std::max(failing_seconds_, kTierWarnAfterSeconds);
     const std::string failure = "partition " + partition.config().tiering->topic.name + "/" +
                                 std::to_string(member_.replicas.KeyOf(group).partition) + ": " + std::string(problem.message());
     if (survey.failure.empty() || failure < survey.failure) survey.failure = failure;
@@ -81,6 +83,10 @@ std::optional<std::string> TierService::StoreProblem() const {
 std::string TierService::Cause() const {
   if (store_ == nullptr) return survey_.replicas == 0 ? "" : "it has replicas of tiered topics and no object store; set tier.location";
   if (const std::string problem = store_->marker.Problem(); !problem.empty()) return "it cannot use the object store: " + problem;
+  if (const std::optional<tier::StoreRequest> stalled = store_->remote.store().Stalled()) {
+    const std::chrono::duration<double> age = member_.time.clock().Now() - stalled->began;
+    return "a request to the object store has been in flight for " + RoughTime(age.count()) + ": " + stalled->what;
+  }
   if (survey_.failing != 0) return "tiering fails in " + std::to_string(survey_.failing) + " of its partitions; " + survey_.failure;
   const tier::ColdReads& reads = store_->remote.reads();
   if (!reads.failure().ok() && member_.time.clock().Now() - reads.failed_at() < kReadFailureShownFor) {

@@ -31,8 +31,7 @@ TEST_F(TierObjectsTest, EveryChangedByteAndEveryTruncationIsDamage) {
   const BuiltObject object = log_.Build(2);  // its footer has a group
   const auto read = [&](std::string content) {
     CHECK(bucket_.Put(kTestFolder + FileName(object.reference.object), Bytes(std::move(content))).ok());
-    const Result<Footer> footer = log_.objects.ReadFooter(object.reference);
-    return footer.ok() ? log_.objects.ReadBlocks(footer->object, footer->blocks).status() : footer.status();
+    return log_.objects.Verify(object.reference);
   };
   const std::string good(object.content.view());
   ASSERT_TRUE(read(good).ok());
@@ -114,6 +113,12 @@ TEST(StoredLogTest, ItTakesTheHighestTermAndNeverALowerOneAfterwards) {
   EXPECT_EQ(Assembled({{0, 30, 1}, {10, 20, 2}}), "0-10@1 10-20@2 ");
   EXPECT_EQ(Assembled({{5, 10, 1}, {20, 30, 1}}), "5-10@1 20-30@1 0-5 lost 10-20 lost ");
   EXPECT_EQ(Assembled({{0, 10, 1}, {20, 30, 1}}, 20), "20-30@1 ");
+}
+
+TEST(StoredLogTest, TheLaterUploadOfTheSameRecordsWins) {
+  const StoredObject damaged{.id = {.first = Offset{0}, .end = Offset{10}, .term = Term{1}, .random = 9}, .modified_time_ms = 1000};
+  const StoredObject replacement{.id = {.first = Offset{0}, .end = Offset{10}, .term = Term{1}, .random = 1}, .modified_time_ms = 3000};
+  EXPECT_TRUE(AssembleLog({damaged, replacement}, Offset{}).pieces.at(0).object.id == replacement.id);
 }
 
 }  // namespace
