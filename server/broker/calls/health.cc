@@ -5,6 +5,7 @@
 
 #include "server/broker/calls/group_view.h"
 #include "server/broker/calls/health_hints.h"
+#include "server/broker/disk/disk_space_gate.h"
 #include "server/broker/messages/describe.h"
 #include "server/errors/refusal.h"
 #include "server/metadata/config_schema.h"
@@ -54,7 +55,7 @@ void JudgeNodes(const HealthView& view, v1::GetHealthResponse* health, std::vect
     if (IsNearlyFull({.total_bytes = total, .free_bytes = free}, view.image)) {
       problems->push_back(Problem(v1::HEALTH_STATUS_WARNING, "DISK_NEARLY_FULL",
                                   "node " + std::to_string(id.value()) + " has " + std::to_string(free >> 20) + " MiB free of " +
-                                      std::to_string(total >> 20) + " MiB; trim or delete topics, or enlarge the disk"));
+                                      std::to_string(total >> 20) + " MiB; " + DiskFullAdvice(view.image)));
       problems->back().set_node_id(static_cast<int32_t>(id.value()));
     }
     for (const std::string& warning : report->second.warnings) {

@@ -71,7 +71,7 @@ void DiskFitness::JudgeSpace(const DiskSpace& space, Duration passed) {
   }
 }
 
-std::vector<std::string> DiskFitness::Warnings() const {
+std::vector<std::string> DiskFitness::Warnings(std::string_view full_advice) const {
   std::vector<std::string> warnings;
   const std::string meanwhile = "; it leads only partitions that no other node can lead, until ";
   if (slow_) {
@@ -83,7 +83,7 @@ std::vector<std::string> DiskFitness::Warnings() const {
     warnings.push_back("DISK_FULL: its disk has " + MiB(free_bytes_) + " free, the reserve is " + MiB(options_.reserve_bytes) +
                        " (storage.disk_reserve), and produce requests are rejected" + meanwhile +
                        MiB(options_.reserve_bytes + options_.reserve_bytes / 4) + " have been free for " + Seconds(options_.well_for) +
-                       "; trim or delete topics, or enlarge the disk");
+                       "; " + std::string(full_advice));
   }
   return warnings;
 }

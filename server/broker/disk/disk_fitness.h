@@ -18,6 +18,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "storage/base/clock.h"
@@ -25,6 +26,9 @@
 #include "storage/log/log_store.h"
 
 namespace flotilla::broker {
+
+// For a cluster without an object store.
+inline constexpr std::string_view kDiskFullAdvice = "trim or delete topics, or enlarge the disk";
 
 struct DiskSpace {
   uint64_t total_bytes = 0;  // 0: not known
@@ -62,7 +66,7 @@ class DiskFitness {
   uint64_t free_bytes() const { return free_bytes_; }
 
   // For people, "DISK_SICK: why, and what it does about it"; empty when it is fit.
-  std::vector<std::string> Warnings() const;
+  std::vector<std::string> Warnings(std::string_view full_advice = kDiskFullAdvice) const;
 
  private:
   // The mean of the syncs since the last sample, or how long the present one takes; nothing: there was none.

@@ -16,9 +16,16 @@ constexpr Duration kBelievedFor = std::chrono::seconds(4);
 constexpr uint64_t kNearBytes = 256 * flotilla::limits::kMiB;
 // Maintenance entries stop this fraction of the reserve before the store does.
 constexpr uint64_t kMarginShare = 32;
-constexpr const char* kAdvice = " (storage.disk_reserve); nothing was appended; trim or delete topics, or enlarge the disk";
+constexpr const char* kNotAppended = " (storage.disk_reserve); nothing was appended; ";
 
 }  // namespace
+
+std::string DiskFullAdvice(const metadata::Image& image) {
+  const bool has_store = image.store_token.number != 0;
+  if (!has_store) return std::string(kDiskFullAdvice);
+  return "uploads free the space of tiered topics, unless cluster health reports TIERING_FAILS; set tiering=on in large topics, or enlarge "
+         "the disk";
+}
 
 DiskSpaceGate::DiskSpaceGate(const MemberContext& member, uint64_t reserve_bytes, std::function<DiskSpace()> space)
     : member_(member), reserve_bytes_(reserve_bytes), space_(std::move(space)) {
@@ -47,7 +54,7 @@ Status DiskSpaceGate::CheckOwn(FreeSpace needed) const {
   if (free_space_ >= needed) return {};
   return Status(Reason::kDiskFull, "the disk of node " + std::to_string(member_.self.value()) + " has " +
                                        std::to_string(*free_bytes_ >> 20) + " MiB free, below its reserve of " +
-                                       std::to_string(reserve_bytes_ >> 20) + " MiB" + kAdvice)
+                                       std::to_string(reserve_bytes_ >> 20) + " MiB" + kNotAppended + DiskFullAdvice(member_.image()))
       .With("node_id", member_.self.value())
       .With("free_bytes", *free_bytes_)
       .With("reserve_bytes", reserve_bytes_);
@@ -71,7 +78,8 @@ Status DiskSpaceGate::CheckMajority(GroupId group, FreeSpace needed) const {
     }
   }
   if (full.empty() || writing > voters.size() / 2) return {};
-  return Status(Reason::kDiskFull, "no majority of the replicas has free space: the disk is below its reserve on " + full + kAdvice)
+  return Status(Reason::kDiskFull, "no majority of the replicas has free space: the disk is below its reserve on " + full + kNotAppended +
+                                       DiskFullAdvice(member_.image()))
       .With("node_id", one_full.value());
 }
 

@@ -11,12 +11,16 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <string>
 
 #include "flotilla/internal/v1/peer.pb.h"
 #include "server/broker/disk/disk_fitness.h"
 #include "server/broker/service/member_context.h"
 
 namespace flotilla::broker {
+
+// What an operator should do about a full disk.
+std::string DiskFullAdvice(const metadata::Image& image);
 
 class DiskSpaceGate final : public CallService, public partition::DiskGate {
  public:

@@ -22,8 +22,8 @@ void DiskWatch::Tick() {
                << " free_mib=" << (fitness_.free_bytes() >> 20);
 }
 
-std::vector<std::string> DiskWatch::Warnings() const {
-  std::vector<std::string> warnings = fitness_.Warnings();
+std::vector<std::string> DiskWatch::Warnings(std::string_view full_advice) const {
+  std::vector<std::string> warnings = fitness_.Warnings(full_advice);
   const storage::SpaceProblems problems = store_.space_problems();
   if (!problems.reclaim_error.empty()) {
     const uint64_t mib = problems.unreclaimed_bytes >> 20;

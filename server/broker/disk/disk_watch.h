@@ -23,7 +23,7 @@ class DiskWatch {
   void Tick();
   const DiskFitness& fitness() const { return fitness_; }
   // For health, "KIND: text": those of the fitness, and what the store cannot do for lack of free space.
-  std::vector<std::string> Warnings() const;
+  std::vector<std::string> Warnings(std::string_view full_advice) const;
   // When it was looked at last.
   const DiskSpace& space() const { return seen_; }
 

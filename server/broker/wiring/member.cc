@@ -567,7 +567,7 @@ std::vector<std::string> Member::Warnings() const {
   if (std::optional<std::string> warning = audit_writer_->Warning()) warnings.push_back(*std::move(warning));
   for (std::string& warning : provider_calls_->Warnings()) warnings.push_back(std::move(warning));
   for (std::string& warning : set_aside_.Warnings()) warnings.push_back(std::move(warning));
-  for (std::string& warning : disk_.Warnings()) warnings.push_back(std::move(warning));
+  for (std::string& warning : disk_.Warnings(DiskFullAdvice(image()))) warnings.push_back(std::move(warning));
   if (std::optional<std::string> stalled = log_watch_.Warning()) warnings.push_back(*std::move(stalled));
   if (std::optional<std::string> failing = tier_.Warning()) warnings.push_back(*std::move(failing));
   return warnings;
