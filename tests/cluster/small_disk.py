@@ -13,9 +13,9 @@ RESERVE = 32 * MIB
 
 
 class SmallDisk(Place):
-    def __init__(self):
+    def __init__(self, capacity=CAPACITY):
         self.root = pathlib.Path(tempfile.mkdtemp(prefix="flotilla_disk_"))
-        subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={CAPACITY}", "tmpfs", self.root], check=True)
+        subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={capacity}", "tmpfs", self.root], check=True)
 
     def data_dir(self, directory, number):
         return self.root / "data"
