@@ -1,5 +1,6 @@
 #include "tests/sim/broker/bucket.h"
 
+#include <algorithm>
 #include <utility>
 
 namespace flotilla::sim::broker {
@@ -51,12 +52,31 @@ Result<Bytes> Bucket::Get(const std::string& name, size_t bytes_max) {
 Result<Bytes> Bucket::GetRange(const std::string& name, objects::ByteRange range) {
   FLOTILLA_RETURN_IF_ERROR(Admit());
   FLOTILLA_ASSIGN_OR_RETURN(const Bytes bytes, contents_.GetRange(name, range));
+  if (range.position == 0) read_.insert(name);
+  if (const auto damaged = damaged_.find(name); damaged != damaged_.end()) {
+    const std::optional<Bytes>& content = damaged->second;
+    if (!content) return objects::StoreError(objects::Failure::kNotFound, name + " is lost");
+    return Bytes(std::string(content->view().substr(std::min<size_t>(range.position, content->size()), range.bytes)));
+  }
   lied_ = !bytes.empty() && (lied_ ? !serves_client_ && random_.OneIn(2) : Happens(faults_.lies));
   if (!lied_) return bytes;
   tally_.Add("bucket returned wrong bytes");
+  const size_t at = random_.Below(bytes.size());
+  return Garble(bytes, at, random_.OneIn(4));
+}
+
+bool Bucket::Damage(const std::string& name, size_t bytes) {
+  const Result<Bytes> content = contents_.GetRange(name, {.position = 0, .bytes = UINT32_MAX});
+  if (!content.ok() || read_.contains(name)) return false;
+  const bool anywhere = bytes == content->size();
+  const size_t at = random_.Below(bytes);
+  const Bytes garbled = Garble(*content, at, anywhere && random_.OneIn(4));
+  return damaged_.emplace(name, anywhere && random_.OneIn(4) ? std::nullopt : std::optional(garbled)).second;
+}
+
+Bytes Bucket::Garble(const Bytes& bytes, size_t at, bool truncates) {
   std::string wrong(bytes.view());
-  const size_t at = random_.Below(wrong.size());
-  if (random_.OneIn(4)) wrong.resize(at);
+  if (truncates) wrong.resize(at);
   else wrong[at] = static_cast<char>(wrong[at] ^ 1 << random_.Below(8));
   return Bytes(std::move(wrong));
 }

@@ -1,8 +1,11 @@
-// The object store that all machines share. It fails, loses responses, returns wrong bytes, and completes writes after their sender has
-// given up or died.
+// The object store that all machines share. It fails, loses responses, returns wrong bytes, damages objects, and completes writes after
+// their sender has given up or died.
 #pragma once
 
 #include <functional>
+#include <map>
+#include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -21,6 +24,7 @@ struct BucketFaults {
   // One in so many jobs waits up to kStallMax.
   uint64_t stalls = 0;
   Time outage = 0;  // the mean time between two
+  Time damage = 0;  // the mean time between two objects of a partition that are damaged before their eviction
 
   static constexpr Time kStallMax = 4 * kSecond;
   // Less than the time until the last sweep of a purged topic.
@@ -40,6 +44,9 @@ class Bucket final : public objects::Store {
   MemoryBucket& contents() { return contents_; }
   void FailUntil(Time end) { down_until_ = end; }
   void Heal() { faults_ = {}, down_until_ = 0; }
+  // Flips one of the object's first `bytes` for all later reads. If these are all its bytes, it may truncate or lose the object instead.
+  // Returns false if a broker has read the object's records already, and so may have decided to evict them.
+  bool Damage(const std::string& name, size_t bytes);
 
   Status Put(const std::string& name, const Bytes& content) override;
   Result<Bytes> Get(const std::string& name, size_t bytes_max) override;
@@ -64,12 +71,15 @@ class Bucket final : public objects::Store {
   bool Happens(uint64_t one_in) { return one_in != 0 && random_.OneIn(one_in); }
   Status Admit();
   Status Change(std::function<void()> change);
+  Bytes Garble(const Bytes& bytes, size_t at, bool truncates);
 
   EventQueue& events_;
   Tally& tally_;
   BucketFaults faults_;
   Random random_;
   MemoryBucket contents_;
+  std::map<std::string, std::optional<Bytes>> damaged_;  // what is read instead of the contents; nothing: the object is lost
+  std::set<std::string> read_;                           // from their first byte
   Time down_until_ = 0;
   bool serves_client_ = false;
   bool lied_ = false;  // in the last read of this job

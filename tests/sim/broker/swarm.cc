@@ -216,7 +216,8 @@ Swarm MakeTiering(uint64_t seed) {
   swarm.bucket = {.fails = OneOf<uint64_t>(random, {0, 8, 50}),
                   .lies = OneOf<uint64_t>(random, {0, 10, 50}),
                   .stalls = OneOf<uint64_t>(random, {0, 10, 50}),
-                  .outage = Sometimes(random, 2, 5 * kSecond, 20 * kSecond)};
+                  .outage = Sometimes(random, 2, 5 * kSecond, 20 * kSecond),
+                  .damage = Sometimes(random, 2, kSecond, 10 * kSecond)};
   return swarm;
 }
 

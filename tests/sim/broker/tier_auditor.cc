@@ -72,8 +72,12 @@ void TierAuditor::Look() {
     if (reconfigures && !topic->shelved) Configure(*topic);
     for (uint32_t i = 0; i < topic->partitions.size() && metadata::IsTiered(*topic); ++i) {
       const auto log = logs_.find(FolderOf(*topic, i));
-      if (log != logs_.end()) CheckReachable(log->second, log->first, {topic->id.ToString(), i});
-      if (log != logs_.end()) CheckRestore(log->second, log->first);
+      if (log != logs_.end()) {
+        CheckReachable(log->second, log->first, {topic->id.ToString(), i});
+        CheckRestore(log->second, log->first);
+        CheckDamagedStayLocal(log->second, log->first);
+        DamageLocalObject(log->second, log->first);
+      }
       if (missing.empty() && !topic->shelved) missing = Unsettled(*topic, i);
     }
   }
@@ -109,6 +113,7 @@ void TierAuditor::ObserveReplicas() {
 
 void TierAuditor::Observe(Log& log, const std::string& folder, const partition::Partition& replica) {
   const State state{.manifest = replica.manifest(), .log_start = replica.log_start()};
+  if (!log.states.empty() && state.manifest.local_start().offset > log.newest().manifest.local_start().offset) progress_at_ = world_.now();
   const auto known = log.states.emplace(replica.status().applied, state).first;
   log.stable_end = std::max(log.stable_end, replica.last_stable_offset());
   if (known->second != state) {
@@ -145,7 +150,7 @@ void TierAuditor::OnPut(const std::string& name, const Bytes& content) {
     const auto covers = [offset](const tier::OffsetRange& range) { return range.first <= offset && offset < range.end; };
     const std::pair batch(entry.header.checksum, std::ranges::any_of(footer->aborted, covers));
     if (batch.second) world_.tally().Add("aborted batch uploaded");
-    if (!log->second.uploaded.contains(offset)) new_batch_uploaded_at_ = world_.now();
+    if (!log->second.uploaded.contains(offset)) progress_at_ = world_.now();
     if (log->second.uploaded.emplace(offset, batch).first->second != batch) {
       world_.verdict().Violated("every upload of an offset has the same batch", name, " differs at ", offset);
     }
@@ -161,6 +166,41 @@ void TierAuditor::OnDelete(const std::string& name) {
   if (!purged && id->end > logs_.at(folder).newest().log_start) {
     world_.verdict().Violated("no live object is deleted", name, " with the log start at ", logs_.at(folder).newest().log_start);
   }
+}
+
+void TierAuditor::DamageLocalObject(Log& log, const std::string& folder) {
+  const Time damage = world_.swarm().bucket.damage;
+  const State& state = log.newest();
+  const Offset first = std::max(state.log_start, state.manifest.local_start().offset);
+  const Offset end = state.manifest.uploaded_end().offset;
+  if (stopped_ || damage == 0 || first >= end || !random_.OneIn(static_cast<uint64_t>(damage / kTierLookEvery))) return;
+  const Offset offset = first + random_.Below(end - first);
+  const auto path = tier::PartitionObjects(world_.bucket().contents(), folder).PathTo(state.manifest.references(), offset);
+  if (!path.ok()) return;
+  const tier::Reference& object = *tier::FirstEndingAfter(path->back(), offset);
+  // Such a footer also leads to evicted objects, whose readers would get an error.
+  const bool lists_group = path->size() > 1 && object == path->back().back();
+  if (!world_.bucket().Damage(folder + tier::FileName(object.object), object.footer_position + (lists_group ? 0 : object.footer_bytes)))
+    return;
+  world_.tally().Add("object damaged before its eviction");
+  log.damaged.push_back(object.object);
+}
+
+// Every replica deletes the records before the local start. The manifest must then lead to a whole object that has them.
+void TierAuditor::CheckDamagedStayLocal(Log& log, const std::string& folder) {
+  const State& state = log.newest();
+  const tier::PartitionObjects objects(world_.bucket().contents(), folder);
+  std::erase_if(log.damaged, [&](const tier::ObjectId& damaged) {
+    if (damaged.end <= state.log_start) return true;
+    if (damaged.end > state.manifest.local_start().offset) return false;
+    const auto path = objects.PathTo(state.manifest.references(), damaged.end - 1);
+    if (!path.ok() || tier::FirstEndingAfter(path->back(), damaged.end - 1)->object == damaged) {
+      world_.verdict().Violated("no acknowledged record loses its last whole copy", folder, tier::FileName(damaged),
+                                " is damaged and evicted");
+    }
+    world_.tally().Add("damaged object replaced");
+    return true;
+  });
 }
 
 // The manifest leads to every uploaded offset from the log start, and to the records that clients know there.
@@ -220,7 +260,7 @@ void TierAuditor::CheckRestore(const Log& log, const std::string& folder) {
 // --- After the faults
 
 // A partition uploads and evicts ten objects a second, and may have thousands of tiny ones.
-bool TierAuditor::CatchingUp() const { return world_.now() - new_batch_uploaded_at_ < kUploadPauseMax; }
+bool TierAuditor::CatchingUp() const { return world_.now() - progress_at_ < kUploadPauseMax; }
 
 std::string TierAuditor::Unsettled(const metadata::Topic& topic, uint32_t partition) {
   const std::string name = topic.name + "/" + std::to_string(partition);

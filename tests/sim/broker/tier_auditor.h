@@ -1,9 +1,11 @@
-// Turns tiering on in every topic that allows it, pauses it now and then, takes the bucket down, and checks the rules of tiered storage.
+// Turns tiering on in every topic that allows it, pauses it now and then, takes the bucket down, damages objects before their eviction, and
+// checks the rules of tiered storage.
 #pragma once
 
 #include <map>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "storage/tier/manifest.h"
 #include "storage/tier/partition_objects.h"
@@ -32,6 +34,7 @@ class TierAuditor final : public Client {
     Offset checked_end;  // of the manifest's objects
     // By base offset: the checksum of each uploaded batch, and whether it is aborted.
     std::map<Offset, std::pair<uint32_t, bool>> uploaded;
+    std::vector<tier::ObjectId> damaged;  // and neither evicted nor trimmed yet
 
     const State& newest() const { return states.rbegin()->second; }
   };
@@ -43,6 +46,8 @@ class TierAuditor final : public Client {
   void Observe(Log& log, const std::string& folder, const partition::Partition& replica);
   void OnPut(const std::string& name, const Bytes& content);
   void OnDelete(const std::string& name);
+  void DamageLocalObject(Log& log, const std::string& folder);
+  void CheckDamagedStayLocal(Log& log, const std::string& folder);
   void CheckReachable(Log& log, const std::string& folder, const PartitionName& name);
   void CheckRestore(const Log& log, const std::string& folder);
   std::string Unsettled(const metadata::Topic& topic, uint32_t partition);
@@ -50,7 +55,7 @@ class TierAuditor final : public Client {
 
   std::map<std::string, Log> logs_;  // by folder
   std::map<std::string, Bytes> written_;
-  Time new_batch_uploaded_at_ = 0;
+  Time progress_at_ = 0;  // of the first upload of a batch, or of an eviction
   std::string missing_ = "tiering was never checked";
 };
 
