@@ -39,13 +39,27 @@ services:
     hostname: node3
     volumes: ["node3:/var/lib/flotilla"]
 
+  # Initializes the cluster once, and remembers its id on a volume of its own.
   init:
     image: ${FLOTILLA_IMAGE:-flotilla:latest}
     entrypoint: [sh, -ec]
-    command: ["flotilla cluster init --if-needed; flotilla cluster config --set replace_wiped_nodes=true"]
+    command:
+      - |
+        file=/var/lib/flotilla/cluster-id
+        stored=$$(cat $$file 2>/dev/null || true)
+        until response=$$(flotilla -o json cluster init --if-needed $${stored:+--dry-run}); do sleep 1; done
+        cluster=$$(echo "$$response" | jq -r '.cluster_id // ""')
+        if [ -z "$$stored" ]; then
+          echo "$$cluster" >$$file
+        elif [ "$$cluster" != "$$stored" ]; then
+          echo "This project has the cluster $$stored, but the nodes' volumes have $${cluster:-none}. No cluster was initialized." >&2
+          echo "Restore the volumes. To give up all records and start an empty cluster, run docker compose down --volumes." >&2
+          exit 2
+        fi
+        until flotilla cluster config --set replace_wiped_nodes=true; do sleep 1; done
     environment:
       FLOTILLA_BROKERS: node1,node2,node3
-    restart: on-failure
+    volumes: ["init:/var/lib/flotilla"]
     depends_on: [node1, node2, node3]
 
   gateway:
@@ -70,3 +84,4 @@ volumes:
   node1:
   node2:
   node3:
+  init:

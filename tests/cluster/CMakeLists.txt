@@ -44,7 +44,7 @@ if(TARGET flotillad AND TARGET flotilla_cli)
   flotilla_scenes(exclusive failures disk)
   flotilla_scenes(light access access_calls access_manual access_revoke bad_input certificates classic_groups command_line consume
                   impersonation kafka_topics keeping keys leaderless locks peer_authority pipes produce profiles released retention topics)
-  flotilla_scenes(light console_command listings one_node_down self_healing)
+  flotilla_scenes(light console_command installation listings one_node_down self_healing)
   flotilla_scenes(light group_transactions isolation transaction_commands transactional_keys transactions)
   flotilla_scenes(light queues queue_commands)
   flotilla_scenes(light http_api http_records)

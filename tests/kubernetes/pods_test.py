@@ -346,6 +346,62 @@ class ChartTest(unittest.TestCase):
             self.assertEqual({broker.host for broker in brokers.values()}, expected)
 
 
+class LostVolumesTest(unittest.TestCase):
+    VALUES = ("--set=node.replicas=5", "--set=gateway.replicas=0")
+
+    def setUp(self):
+        self.release = Release(MACHINE, "north")
+        self.addCleanup(wait_until, "its pods stop with their namespace", lambda: not self.release.pods("node"))
+        self.addCleanup(kubectl, "delete", "namespace", "north", "--wait=false")
+
+    def install(self):
+        self.release.helm("install", CHART, *SMALL, *self.VALUES, "--wait", "--wait-for-jobs")
+        return self.release.ask("cluster", "info")["cluster_id"]
+
+    def stored_id(self):
+        return self.release.kubectl("get", "configmap/flotilla-cluster-id", "-o=jsonpath={.data.cluster-id}")
+
+    def follow_manual(self, first_words):
+        """Runs the commands of the manual's paragraph."""
+        manual = (CHART.parent / "docs/kubernetes.md").read_text()
+        commands = re.search(rf"\*\*{first_words}.*?\n\n((    [^\n]+\n)+)", manual, re.S)[1]
+        for old, new in {"kubectl ": "kubectl -n north ", "helm uninstall": "helm -n north uninstall", ".default.": ".north.",
+                         "helm upgrade flotilla deploy/helm": f"helm -n north upgrade flotilla {CHART}", "registry.example.org/": "",
+                         "VERSION": run(CHART.parent / "version.sh").strip()}.items():
+            commands = commands.replace(old, new)
+        run("sh", "-ec", commands)
+
+    def assert_upgrade_is_refused(self, cluster_id):
+        with self.assertRaisesRegex(AssertionError, f"(?s)has the cluster {cluster_id}, but.*flotilla-4: cluster {cluster_id}"):
+            self.release.upgrade(*self.VALUES, "--timeout=1m")
+        self.assertFalse(self.release.ask("cluster", "info").get("cluster_id"))
+        self.assertEqual(self.stored_id(), cluster_id)
+        self.release.kubectl("delete", "job", "--all")
+
+    def test_three_lost_volumes_of_five_make_no_second_cluster_until_the_operator_asks_for_it(self):
+        cluster_id = self.install()
+        self.release.flotilla("topic", "create", TOPIC, "-p", "1", "-r", "5")
+        self.release.flotilla("produce", TOPIC, stdin="kept\n")
+        wait_until("all replicas have it", lambda: self.release.flotilla("cluster", "health"))
+        self.release.kubectl("delete", "--grace-period=1", *(f"{kind}flotilla-{n}" for kind in ("pvc/data-", "pod/") for n in range(3)),
+                             "--wait=false")
+        wait_until("they are empty", lambda: all(not json.loads(self.release.flotilla("-b", "127.0.0.1", "-o", "json", "cluster", "info",
+                                                                                      pod=n)).get("cluster_id") for n in range(3)))
+        self.assert_upgrade_is_refused(cluster_id)
+        self.release.kubectl("delete", "configmap/flotilla-cluster-id")  # an older chart made none
+        self.assert_upgrade_is_refused(cluster_id)
+
+        self.follow_manual("Recover from the remaining volumes")
+        wait_until("the partition is recovered",
+                   lambda: self.release.flotilla("partition", "unsafe-recover", f"{TOPIC}/0", "--i-accept-data-loss") is not None)
+        wait_until("the record is there", lambda: self.release.flotilla("--quiet", "consume", TOPIC, "--until-end") == "kept\n")
+        self.assertEqual(self.release.ask("cluster", "info")["cluster_id"], cluster_id)
+
+        self.follow_manual("Start an empty cluster")
+        self.assertNotIn(self.install(), ("", cluster_id))
+        self.assertNotEqual(self.stored_id(), cluster_id)
+
+
 class ComposeTest(unittest.TestCase):
     """Compose reads its file, and each service runs as a pod. That leaves out only what a container engine does."""
 

@@ -68,6 +68,14 @@ class TemplatesTest(unittest.TestCase):
         self.assertEqual(there["Role"]["rules"],
                          [{"apiGroups": [""], "resources": ["configmaps"], "resourceNames": ["flotilla-default-ca"], "verbs": ["patch"]}])
 
+    def test_the_job_knows_all_pods_and_the_release_does_not_own_the_cluster_id(self):
+        manifests = render("node.replicas=5", "node.config.cluster.seeds={flotilla-4.flotilla:9651}")
+        plan = json.loads(manifests["ConfigMap", "flotilla"]["data"]["init.json"])
+        self.assertEqual([pod["seed"] for pod in plan["pods"]], [True, True, True, False, True])
+        self.assertEqual(plan["pods"][3]["address"], "flotilla-3.flotilla.default.svc.cluster.local:9650")
+        self.assertEqual(manifests["Role", "flotilla-init"]["rules"][1]["resourceNames"], [plan["clusterIdConfigMap"]])
+        self.assertNotIn(("ConfigMap", plan["clusterIdConfigMap"]), manifests)
+
     def test_the_programs_accept_the_settings_for_any_memory_limit(self):
         folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
         for limit, cache in {"512Mi": "32MiB", "1.5Gi": "96MiB", "4G": "239MiB", "64Gi": "28672MiB"}.items():

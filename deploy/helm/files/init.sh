@@ -4,6 +4,8 @@ set -eu
 umask 077
 # shellcheck source=deploy/helm/files/api.sh
 . /etc/flotilla/api.sh
+# shellcheck source=deploy/helm/files/cluster-id.sh
+. /etc/flotilla/cluster-id.sh
 
 PLAN=/etc/flotilla/init.json
 SECRETS=/api/v1/namespaces/$NAMESPACE/secrets
@@ -149,7 +151,7 @@ check_nodes() {
 
 [ "$(plan .source)" != job ] || create_certificates
 load_admin
-retry flotilla --timeout 10s cluster init --if-needed --no-admin
+ensure_cluster
 retry create_user admin
 retry flotilla acl grant admin admin cluster
 retry create_user gateway

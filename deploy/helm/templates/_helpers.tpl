@@ -37,6 +37,19 @@ labels: {{- include "flotilla.labels" (initial .) | nindent 2 }}
 {{- range $i := until 3 }}{{ if $i }},{{ end }}{{ $name }}-{{ $i }}.{{ $name }}.{{ include "flotilla.domain" (first $) }}:{{ last $ }}{{ end -}}
 {{- end }}
 
+{{/* The nodes' pods, as a JSON list. The seeds are the first three, and those that node.config names. */}}
+{{- define "flotilla.nodePods" -}}
+{{- $name := include "flotilla.name" . -}}
+{{- $seeds := (include "flotilla.nodeConfig" . | fromYaml).cluster.seeds | toJson -}}
+{{- $pods := list -}}
+{{- range $i := until (int .Values.node.replicas) -}}
+{{- $pod := printf "%s-%d" $name $i -}}
+{{- $address := printf "%s.%s.%s:9650" $pod $name (include "flotilla.domain" $) -}}
+{{- $pods = append $pods (dict "name" $pod "address" $address "seed" (or (lt $i 3) (contains (printf "%s." $pod) $seeds))) -}}
+{{- end -}}
+{{- toJson $pods -}}
+{{- end }}
+
 {{/* The wildcard address with a port. Takes (list $ PORT). */}}
 {{- define "flotilla.listen" -}}
 {{ ternary "[::]" "0.0.0.0" (first .).Values.ipv6 }}:{{ last . }}

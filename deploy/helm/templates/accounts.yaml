@@ -7,7 +7,10 @@
 {{- $verbs = list "get" "create" "patch" }}
 {{- end }}
 {{- $roles := dict
-  "init" (list (dict "apiGroups" (list "") "resources" (list "secrets") "resourceNames" $secrets "verbs" $verbs))
+  "init" (list
+    (dict "apiGroups" (list "") "resources" (list "secrets") "resourceNames" $secrets "verbs" $verbs)
+    (dict "apiGroups" (list "") "resources" (list "configmaps") "resourceNames" (list (printf "%s-cluster-id" $name))
+      "verbs" (list "get" "create" "patch")))
   "node" (list
     (dict "apiGroups" (list "apps") "resources" (list "statefulsets") "resourceNames" (list $name) "verbs" (list "get"))
     (dict "apiGroups" (list "") "resources" (list "namespaces") "resourceNames" (list .Release.Namespace) "verbs" (list "get")))

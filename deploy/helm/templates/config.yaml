@@ -23,6 +23,8 @@ data:
       "certificates" (include "flotilla.certificates" . | fromJson)
       "caConfigMap" (include "flotilla.caConfigMap" .)
       "caNamespaces" .Values.tls.caNamespaces
+      "clusterIdConfigMap" (printf "%s-cluster-id" (include "flotilla.name" .))
+      "pods" (include "flotilla.nodePods" . | fromJsonArray)
       "providers" $providers
       "replicas" .Values.node.replicas
       "settings" .Values.clusterSettings | toPrettyJson | nindent 4 }}
