@@ -201,7 +201,10 @@ int Fail(const Status& status, const Talk& talk) {
 
 Status CheckOwner(const std::string& directory, const std::string& command) {
   struct stat status{};
-  if (::stat(directory.c_str(), &status) != 0 || status.st_uid == ::geteuid()) return {};
+  if (::stat(directory.c_str(), &status) != 0) return {};
+  // The top of a Kubernetes volume belongs to root, and the node writes there through its group.
+  if (status.st_uid == 0 && ::stat((directory + "/IDENTITY").c_str(), &status) != 0) return {};
+  if (status.st_uid == ::geteuid()) return {};
   const passwd* const user = ::getpwuid(status.st_uid);
   const std::string owner = user != nullptr ? user->pw_name : "#" + std::to_string(status.st_uid);
   return Status(Reason::kDirectoryUnusable, directory + " belongs to " + owner +
