@@ -27,6 +27,7 @@ std::string NodesOf(const std::vector<ReplicaId>& replicas) {
 }
 
 Record TargetOf(const Partition& partition, const std::vector<ReplicaId>& replicas, NodeId preferred, MoveCause cause, int64_t now_ms) {
+  CHECK_EQ(std::ranges::count(replicas, preferred, &ReplicaId::node), 1) << "group " << partition.group << " needs a preferred leader";
   Record out;
   record::ReplicasRetargeted& record = *out.mutable_replicas_retargeted();
   record.set_group_id(partition.group.value());
@@ -158,6 +159,7 @@ bool CanGoBack(const Partition& partition) {
 }
 
 Record WayBack(const Image& image, const Partition& partition, int64_t now_ms) {
+  CHECK(CanGoBack(partition)) << "group " << partition.group << " would return to a deleted replica";
   std::vector<NodeId> nodes;
   for (const ReplicaId& replica : partition.movement->settled) nodes.push_back(replica.node);
   return RetargetOf(image, partition, nodes, MoveCause::kCancelled, now_ms);
@@ -250,6 +252,9 @@ Record RetargetOf(const Image& image, const Partition& partition, const std::vec
 }
 
 Record RebuildOf(const Partition& partition, NodeId node, MoveCause cause, int64_t now_ms) {
+  // A rebuild deletes the replica at once, so the others must be a majority.
+  CHECK_GE(partition.replicas.size(), 3u) << "group " << partition.group;
+  CHECK(partition.WantedOn(node).valid()) << "group " << partition.group << " has no replica on node " << node;
   std::vector<ReplicaId> replicas = partition.replicas;
   for (ReplicaId& replica : replicas) {
     if (replica.node == node) replica.incarnation = partition.next_incarnation;
@@ -258,6 +263,8 @@ Record RebuildOf(const Partition& partition, NodeId node, MoveCause cause, int64
 }
 
 std::vector<NodeId> NodesWith(const Partition& partition, NodeId from, NodeId to) {
+  CHECK(partition.WantedOn(from).valid()) << "group " << partition.group << " has no replica on node " << from;
+  CHECK(!partition.WantedOn(to).valid()) << "group " << partition.group << " has a replica on node " << to;
   std::vector<NodeId> nodes;
   for (const ReplicaId& replica : partition.replicas) nodes.push_back(replica.node == from ? to : replica.node);
   return nodes;

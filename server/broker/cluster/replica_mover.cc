@@ -93,6 +93,34 @@ MoveStep Switch(const metadata::Partition& partition, const GroupSight& group) {
   return ChangeOrWait(group, std::move(change));
 }
 
+// The safety rules of README.md, "Replica moves". They follow from the choice of the step, whatever the configuration is.
+void CheckChange(const metadata::Partition& partition, const GroupSight& group, const raft::MembershipChange& change) {
+  const raft::Configuration& now = group.configuration;
+  for (const ReplicaId& id : change.promote) {
+    CHECK(Wants(partition, id)) << "replica " << id << " of group " << partition.group;
+    CHECK(group.near.contains(id)) << "replica " << id << " of group " << partition.group << " has not caught up";
+  }
+  for (const ReplicaId& id : change.remove) {
+    CHECK(!Wants(partition, id)) << "replica " << id << " of group " << partition.group;
+    const bool rebuilt = partition.WantedOn(id.node).valid();
+    if (rebuilt || Has(now.learners, id)) continue;
+    for (const ReplicaId& wanted : partition.replicas) {
+      CHECK(Has(now.voters, wanted) || Has(change.promote, wanted))
+          << "group " << partition.group << " loses a voter before " << wanted << " votes";
+    }
+  }
+}
+
+// The leaving replicas are deleted after this.
+void CheckSettled(const metadata::Partition& partition, const GroupSight& group) {
+  const raft::Configuration& now = group.configuration;
+  CHECK(group.committed) << "group " << partition.group;
+  CHECK(!now.joint()) << "group " << partition.group;
+  CHECK(now.learners.empty()) << "group " << partition.group;
+  for (const ReplicaId& id : partition.replicas) CHECK(Has(now.voters, id)) << "replica " << id << " of group " << partition.group;
+  for (const ReplicaId& id : now.voters) CHECK(Wants(partition, id)) << "replica " << id << " of group " << partition.group;
+}
+
 internal::v1::SettleReplicasRequest RequestFor(GroupId group, uint64_t epoch, const raft::Configuration& configuration) {
   internal::v1::SettleReplicasRequest request;
   request.set_group(group.value());
@@ -217,7 +245,12 @@ void ReplicaMover::Look(GroupId group, const metadata::Partition& partition, con
   }
   const raft::CoreStatus status = core.status();
   NoteEnd(member_.host.now(), status.last, &row);
-  const MoveStep step = NextMoveStep(partition, SightOf(status, row.end_before));
+  CHECK_EQ(row.term, core.term()) << "group " << group << " has not synced the metadata in this term";
+  CHECK_EQ(row.epoch, partition.placement_epoch) << "group " << group;
+  const GroupSight sight = SightOf(status, row.end_before);
+  const MoveStep step = NextMoveStep(partition, sight);
+  if (step.kind == MoveStep::Kind::kChange) CheckChange(partition, sight, step.change);
+  if (step.kind == MoveStep::Kind::kSettle) CheckSettled(partition, sight);
   if (step.kind != MoveStep::Kind::kSettle) row.read.reset(), row.confirmed = false;
   Watch(status, step, &row);
   switch (step.kind) {
@@ -280,6 +313,7 @@ void ReplicaMover::Settle(GroupId group, Row* row, const raft::Configuration& co
   }
   if (!row->confirmed) return;
   // Still led here in the same term, or this row would be gone.
+  CHECK(row->synced) << "group " << group;
   row->telling = true;
   const Caller self{.principal = "", .address = "", .deadline = member_.time.clock().Now() + limits::kPeerCallTimeout};
   member_.board.Begin(0, kSettleReplicas, RequestFor(group, row->epoch, configuration).SerializeAsString(), self,
