@@ -171,8 +171,8 @@ constexpr std::array kKeys = {
               .min = 1000,
               .max = kNoEnd,
               .unlimited = true,
-              .doc = "How long a node may be dead before it is removed and its replicas are rebuilt on the others, in milliseconds. The "
-                     "others must have the disk space and the racks for them. -1 means never."},
+              .doc = "How long a node may be dead or in a crash loop before it is removed and its replicas are rebuilt on the others, "
+                     "in milliseconds. The others must have the disk space and the racks for them. -1 means never."},
     ConfigKey{.name = "replace_wiped_nodes",
               .scope = ConfigScope::kCluster,
               .type = ConfigType::kBoolean,

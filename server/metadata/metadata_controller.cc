@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "server/metadata/config_schema.h"
-#include "server/metadata/healing.h"
 #include "server/metadata/recovery.h"
 #include "server/metadata/replay.h"
 #include "server/metadata/voters.h"
@@ -147,6 +146,8 @@ Status MetadataController::StoreObstacle() const {
   return obstacle;
 }
 
+int64_t MetadataController::LeadingMillis() const { return (clock_.Now() - leading_->began) / std::chrono::milliseconds(1); }
+
 Context MetadataController::DrawContext() {
   const Uuid fresh_id = Uuid::Random(random_);
   return {.now_ms = clock_.WallMillis(),
@@ -238,6 +239,7 @@ void MetadataController::OnLeadership(const raft::StateMachine::Leadership& lead
   leading_ = Leading{.term = leadership.term,
                      .image = machine_.image(),
                      .reports = {},
+                     .restarts = {},
                      .sizes = {},
                      .growth = {},
                      .purge_scheduler = {},
@@ -258,6 +260,7 @@ Status MetadataController::Report(const NodeReport& report) {
   if (Status status = WhyNot(); !status.ok() && status.reason() != Reason::kOverloaded) return status;
   FLOTILLA_RETURN_IF_ERROR(CheckIdentity(report.identity, *leading_->image));
   liveness_.Heard(report.identity.node, now_);
+  leading_->restarts[report.identity.node].Observe(report.boot, LeadingMillis(), *leading_->image);
   for (const auto& [group, bytes] : report.sizes) {
     if (leading_->image->groups.Contains(group)) leading_->sizes.insert_or_assign(group, bytes);
   }
@@ -337,6 +340,7 @@ void MetadataController::ConcludeFitness() {
 void MetadataController::ForgetWhatIsGone() {
   const Image& image = *leading_->image;
   std::erase_if(leading_->reports, [&](const auto& row) { return image.FindNode(row.first) == nullptr; });
+  std::erase_if(leading_->restarts, [&](const auto& row) { return image.FindNode(row.first) == nullptr; });
   std::erase_if(leading_->growth, [&](const auto& row) { return !image.groups.Contains(row.first); });
   if (leading_->sizes.size() <= image.groups.size()) return;
   std::erase_if(leading_->sizes, [&](const auto& row) { return !image.groups.Contains(row.first); });
@@ -344,18 +348,29 @@ void MetadataController::ForgetWhatIsGone() {
 
 // --- what follows by itself: whatever is refused is planned again a second later
 
-void MetadataController::ReplaceDeadNode() {
+ReplacementPlan MetadataController::PlanReplacements() const {
+  if (!leading_) return {};
   const Image& image = *leading_->image;
-  HealingOptions options{.now_ms = clock_.WallMillis(), .observed_ms = (clock_.Now() - leading_->began) / std::chrono::milliseconds(1)};
+  HealingOptions options{.now_ms = clock_.WallMillis(), .observed_ms = LeadingMillis(), .restarts = leading_->restarts};
   const auto spare_percent = static_cast<uint64_t>(100 - IntegerOf(EffectiveSetting(image, "disk_warn_percent")));
   for (const auto& [node, report] : leading_->reports) {
     const uint64_t spare_bytes = std::max(report.disk_total_bytes / 100 * spare_percent, options_.disk_reserve_bytes);
     options.free_bytes[node] = report.disk_free_bytes - std::min(report.disk_free_bytes, spare_bytes);
   }
-  const std::optional<NodeId> node = PlanReplacement(image, leading_->sizes, options);
-  if (!node) return;
-  LOG(WARNING) << "replacing a dead node: node=" << *node << " reason=" << (IsWiped(*image.FindNode(*node), image) ? "wiped" : "timeout");
-  (void)Propose({ModeChangeOf(*node, NodeMode::kDecommissioning, options.now_ms)}, Waiting{}).ok();
+  return PlanReplacement(image, leading_->sizes, options);
+}
+
+void MetadataController::ReplaceDeadNode() {
+  const std::optional<NodeId> next = PlanReplacements().next;
+  if (!next) return;
+  const Node& node = *leading_->image->FindNode(*next);
+  const char* failure = node.alive ? "crash_loop" : "timeout";
+  LOG(WARNING) << "replacing a dead node: node=" << node.id << " reason=" << (IsWiped(node, *leading_->image) ? "wiped" : failure);
+  (void)Propose({ModeChangeOf(node.id, NodeMode::kDecommissioning, clock_.WallMillis())}, Waiting{}).ok();
+}
+
+std::string MetadataController::VoterObstacle() const {
+  return leading_ ? VoterChangeObstacle(*machine_.image(), configuration_, leading_->learners.sight()) : "";
 }
 
 void MetadataController::ChangeMembers() {
@@ -415,6 +430,8 @@ void MetadataController::MoveReplicas() {
   for (const PlannedMove& move : plan.moves) {
     const Image& image = *leading_->image;
     const Partition& partition = *image.FindPartition(move.group);
+    CHECK(partition.movement || HasLivingMajority(image, partition)) << "group " << move.group << " cannot commit a move";
+    CHECK(image.FindNode(move.to)->takes_replicas()) << "node " << move.to;
     LOG(INFO) << "replica moves: group=" << move.group << " from=" << move.from << " to=" << move.to
               << " cause=" << record::MoveCause_Name(RecordOf(move.cause));
     Record target = RetargetOf(image, partition, NodesWith(partition, move.from, move.to), move.cause, options.now_ms);
@@ -439,7 +456,12 @@ void MetadataController::RemoveNodes() {
     for (const ReplicaId& voter : *half) voters.push_back(voter.node);
   }
   std::vector<Record> due = RemovalsDue(*leading_->image, voters);
-  for (const Record& record : due) LOG(WARNING) << "node removed: node=" << record.node_removed().node_id() << " reason=decommissioned";
+  for (const Record& record : due) {
+    const NodeId node{record.node_removed().node_id()};
+    CHECK_EQ(leading_->image->LoadOf(node).replicas, 0u) << "node " << node;
+    CHECK_EQ(std::ranges::count(voters, node), 0) << "node " << node << " still votes";
+    LOG(WARNING) << "node removed: node=" << node << " reason=decommissioned";
+  }
   if (!due.empty()) (void)Propose(std::move(due), Waiting{}).ok();
 }
 
@@ -455,6 +477,7 @@ void MetadataController::PurgeTopics() {
                                                                .clock_is_sure = options_.clock_is_sure(),
                                                                .nearly_full = std::move(nearly_full)});
   for (const Uuid& topic : due) {
+    CHECK(image->FindTopic(topic)->shelved) << "topic " << topic << " was not deleted";
     LOG(INFO) << "deleted topic is purged: topic=" << topic.ToString() << " name=" << image->FindTopic(topic)->shelved->name;
     if (!Propose({PurgeOf(topic)}, Waiting{}).ok()) return;
   }

@@ -29,6 +29,7 @@
 #include "server/metadata/balance.h"
 #include "server/metadata/deleted_topics.h"
 #include "server/metadata/founding.h"
+#include "server/metadata/healing.h"
 #include "server/metadata/liveness.h"
 #include "server/metadata/membership.h"
 #include "server/metadata/mending.h"
@@ -93,6 +94,8 @@ struct NodeReport {
   std::map<GroupId, GroupGrowth> growth = {};
   // Why it cannot use its object store. Empty: it can. Nothing: it has none.
   std::optional<std::string> store_problem = {};
+  // Changes with each start of the node.
+  uint64_t boot = 0;
 };
 
 struct ControllerOptions {
@@ -137,6 +140,11 @@ class MetadataController final : public MetadataListener, public raft::ProposalS
   const GroupSizes& sizes() const;
   // The same of their growth.
   const std::map<GroupId, GroupGrowth>& growth() const;
+  // Which failed node is replaced next, and why the others are not; empty elsewhere.
+  ReplacementPlan PlanReplacements() const;
+  // Why the voters of group 0 cannot change now; empty if they can, and elsewhere.
+  std::string VoterObstacle() const;
+  const raft::Configuration& configuration() const { return configuration_; }
   size_t pending() const { return pending_.size(); }
 
   // MetadataListener, ProposalSink, ReadSink
@@ -164,6 +172,7 @@ class MetadataController final : public MetadataListener, public raft::ProposalS
     Term term;
     Shared<Image> image;  // all that was proposed
     std::map<NodeId, NodeReport> reports;
+    std::map<NodeId, Restarts> restarts;
     GroupSizes sizes;
     std::map<GroupId, GroupGrowth> growth;
     PurgeScheduler purge_scheduler;
@@ -176,6 +185,7 @@ class MetadataController final : public MetadataListener, public raft::ProposalS
   Status Stopped(const Status& why) const;
   Status WhyNot() const;
   Status StoreObstacle() const;
+  int64_t LeadingMillis() const;
   Context DrawContext();
   // Proposes and waits; the refusal if there is nothing to wait for.
   Status Propose(std::vector<Record> records, Waiting own);

@@ -156,8 +156,11 @@ class Planner {
     image_.ForEachReplicaOn(nodes()[from].node->id, [&](GroupId group, const ReplicaId&) {
       const size_t number = model_.PartitionOf(group);
       const std::string obstacle = EvacuateOne(number, from);
-      if (!obstacle.empty() && obstacles.size() < kObstaclesPerNodeMax)
-        obstacles.push_back(model_.partitions()[number].name() + ": " + obstacle);
+      if (obstacle.empty() || obstacles.size() == kObstaclesPerNodeMax) return;
+      const PartitionRow& row = model_.partitions()[number];
+      obstacles.push_back(row.name() + ": " + obstacle);
+      if (!row.topic->shelved) return;
+      obstacles.back() += " (it stays until its grace period ends, or flotilla topic delete --deleted " + row.topic->id.ToString() + ")";
     });
     std::move(obstacles.begin(), obstacles.end(), std::back_inserter(plan_.obstacles));
   }

@@ -47,6 +47,9 @@ Status CheckAnotherLeads(const Node& node, const Image& image) {
 
 // --- decommissioning
 
+// A deleted topic does not delay the repair of the others. A replica of it that cannot move stays on the dead node until it is purged.
+bool MustMove(const Topic& topic, const Node& node) { return node.alive || !topic.shelved; }
+
 // NOT_ENOUGH_NODES: a topic has more replicas than nodes would be in use, or no living node could take one of
 // `node`.
 Status CheckPlaces(const Node& node, const Image& image) {
@@ -56,6 +59,7 @@ Status CheckPlaces(const Node& node, const Image& image) {
   std::set<std::string> topics;
   uint32_t replicas = 1;
   const auto refuse = [&](const Topic& topic) {
+    if (!MustMove(topic, node)) return;
     topics.insert(Quoted((topic.topic_namespace == kSystemNamespace ? topic.topic_namespace + "/" : "") + NameFor(topic)));
     replicas = std::max(replicas, topic.replication_factor);
   };
@@ -83,7 +87,7 @@ Status CheckQuorums(const Node& node, const Image& image) {
   std::vector<std::string> stuck;
   bool moving = false;
   ForEachWantedOn(image, node.id, [&](const Topic& topic, const Partition& partition) {
-    if (HasLivingMajority(image, partition)) return;
+    if (HasLivingMajority(image, partition) || !MustMove(topic, node)) return;
     stuck.push_back(PartitionName(topic, partition));
     moving |= partition.movement.has_value();
   });

@@ -24,6 +24,7 @@ struct ChangeNodeMode {
 // drained already. Decommissioning: NOT_ENOUGH_NODES, naming the topics, when fewer nodes would be in use
 // than some topic has replicas, or a replica of the node has no living node to go to; QUORUM_AT_RISK, naming
 // the partitions, when some of the node have no living majority; LIMIT_EXCEEDED when the others have no room.
+// For a dead node, deleted topics cause neither NOT_ENOUGH_NODES nor QUORUM_AT_RISK.
 // Back to active: moves off the node that are under way because of it are called off in the same batch.
 Result<Decision> DecideNodeMode(const ChangeNodeMode& request, const Image& image, const Context& context);
 

@@ -84,14 +84,16 @@ Result<Decision> DecideSurvivor(const ChooseSurvivor& request, const Image& imag
   return DecideOnce({request.tag, fingerprint.value()}, image, context, [&] { return Choose(request, image, context); });
 }
 
-std::vector<Record> PlanRegrowth(const Image& image, const Context& context) {
+std::vector<Record> PlanRegrowth(const Image& image, const Context& context, std::vector<std::string>* obstacles) {
   std::vector<Record> records;
   image.survivals.ForEach([&](GroupId group, const Shared<Survival>&) {
     const Topic& topic = *image.FindTopic(image.groups.Find(group)->topic);
     const Partition& partition = *image.FindPartition(group);
     if (partition.movement || partition.replicas.size() >= topic.replication_factor) return;
     const std::vector<NodeId> nodes = NodesToGrow(image, topic, partition, topic.replication_factor, context.seed);
-    if (!nodes.empty()) records.push_back(RetargetOf(image, partition, nodes, MoveCause::kRebuild, context.now_ms));
+    if (!nodes.empty()) return records.push_back(RetargetOf(image, partition, nodes, MoveCause::kRebuild, context.now_ms));
+    if (obstacles != nullptr)
+      obstacles->push_back(PartitionName(topic, partition) + ": too few live nodes have capacity; add or start one");
   });
   return records;
 }

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstdint>
+#include <string>
 #include <vector>
 
 #include "server/metadata/decision.h"
@@ -35,6 +36,7 @@ Result<Decision> DecideSurvivor(const ChooseSurvivor& request, const Image& imag
 
 // One record for each partition that went on alone, has fewer replicas than its topic wants, and for which
 // there are nodes; by group.
-std::vector<Record> PlanRegrowth(const Image& image, const Context& context);
+// Appends to `obstacles` why a partition cannot grow: "orders/3: why".
+std::vector<Record> PlanRegrowth(const Image& image, const Context& context, std::vector<std::string>* obstacles = nullptr);
 
 }  // namespace flotilla::metadata

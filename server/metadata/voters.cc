@@ -26,12 +26,23 @@ class Seats {
         late_.push_back(learner);
       }
     }
+    FillSeats();
+    if (voters_.size() == configuration_.voters.size()) SpreadOverRacks();
+  }
+
+  // Why the voters may not be those that are planned. Empty: they may.
+  std::string Obstacle() const {
+    if (voters_.size() < configuration_.voters.size() && voters_.size() < MetadataVoterCount(image_.NodesInUse())) {
+      if (!late_.empty() || HasNewcomer()) return "the next voter is still catching up";
+      if (WaitsForTheDead()) return "the next voter is dead; start it, or remove it";
+    }
+    const auto living =
+        static_cast<size_t>(std::count_if(voters_.begin(), voters_.end(), [&](const ReplicaId& id) { return Lives(id.node); }));
+    return 2 * living > voters_.size() ? "" : "the new voters would have no live majority; start the dead ones, or remove them";
   }
 
   raft::MembershipChange Plan() {
-    FillSeats();
-    if (voters_.size() == configuration_.voters.size()) SpreadOverRacks();
-    if (MayChange()) {
+    if (Obstacle().empty()) {
       for (const ReplicaId& id : voters_) {
         if (!Holds(configuration_.voters, id)) change_.promote.push_back(id);
       }
@@ -102,15 +113,6 @@ class Seats {
     std::replace(voters_.begin(), voters_.end(), *fullest, *candidate);
   }
 
-  // Whether the voters may be those that are planned.
-  bool MayChange() const {
-    const bool seat_is_lost = voters_.size() < configuration_.voters.size();
-    const bool heir_is_late =
-        seat_is_lost && (!late_.empty() || HasNewcomer() || WaitsForTheDead()) && voters_.size() < MetadataVoterCount(image_.NodesInUse());
-    const auto living =
-        static_cast<size_t>(std::count_if(voters_.begin(), voters_.end(), [&](const ReplicaId& id) { return Lives(id.node); }));
-    return !heir_is_late && 2 * living > voters_.size();
-  }
   // A living node in use that does not even learn yet.
   bool HasNewcomer() const {
     const std::vector<ReplicaId> members = configuration_.Replicas();
@@ -160,6 +162,11 @@ void LearnerWatch::Look(const std::vector<MetadataLearner>& learners, raft::Tick
 raft::MembershipChange PlanVoters(const Image& image, const raft::Configuration& configuration, const LearnerSight& learners) {
   if (configuration.joint() || configuration.empty()) return {};
   return Seats(image, configuration, learners).Plan();
+}
+
+std::string VoterChangeObstacle(const Image& image, const raft::Configuration& configuration, const LearnerSight& learners) {
+  if (configuration.joint()) return "a change of the voters is not committed yet";
+  return configuration.empty() ? "" : Seats(image, configuration, learners).Obstacle();
 }
 
 }  // namespace flotilla::metadata

@@ -15,6 +15,7 @@
 
 #include <map>
 #include <set>
+#include <string>
 #include <vector>
 
 #include "raft/core/configuration.h"
@@ -57,5 +58,7 @@ class LearnerWatch {
 // majority of the voters is alive. Where it makes racks more even, a voter gives its seat to a learner.
 // Removes: members whose node is no longer in the image. Empty: all is as it should be, or has to wait.
 raft::MembershipChange PlanVoters(const Image& image, const raft::Configuration& configuration, const LearnerSight& learners);
+// Why PlanVoters changes no voter now, for the operator. Empty: nothing prevents it.
+std::string VoterChangeObstacle(const Image& image, const raft::Configuration& configuration, const LearnerSight& learners);
 
 }  // namespace flotilla::metadata

@@ -109,6 +109,9 @@ void ClusterCalls::AnswerHealthIfComplete(PendingCall call, const HealthInputs& 
                   .controller = inputs.controller_answers ? member_.self : NodeId{},
                   .reports = member_.controller.reports(),
                   .groups = *inputs.groups,
+                  .replacements = member_.controller.PlanReplacements().pending,
+                  .voters = member_.controller.configuration().voters,
+                  .voter_obstacle = member_.controller.VoterObstacle(),
                   .old_transactions = *inputs.old_transactions,
                   .now_ms = member_.time.clock().WallMillis()};
   if (inputs.controller_answers) {

@@ -9,6 +9,7 @@
 #include "server/broker/messages/describe.h"
 #include "server/errors/refusal.h"
 #include "server/metadata/config_schema.h"
+#include "server/metadata/topic_rules.h"
 
 namespace flotilla::broker {
 namespace {
@@ -24,7 +25,7 @@ v1::HealthProblem Problem(v1::HealthStatus severity, std::string kind, std::stri
   return problem;
 }
 
-void TellMode(const metadata::Node& node, std::vector<v1::HealthProblem>* problems) {
+void TellMode(const HealthView& view, const metadata::Node& node, std::vector<v1::HealthProblem>* problems) {
   if (node.mode == metadata::NodeMode::kActive) return;
   const std::string name = "node " + std::to_string(node.id.value()) + " (" + node.description.name + ")";
   const bool draining = node.mode == metadata::NodeMode::kDraining;
@@ -33,12 +34,14 @@ void TellMode(const metadata::Node& node, std::vector<v1::HealthProblem>* proble
                : Problem(v1::HEALTH_STATUS_OK, "NODE_DECOMMISSIONING",
                          name + " is being decommissioned: it is removed once its replicas have moved"));
   problems->back().set_node_id(static_cast<int32_t>(node.id.value()));
+  if (draining || view.voter_obstacle.empty() || std::ranges::count(view.voters, node.id, &ReplicaId::node) == 0) return;
+  *problems->back().mutable_message() += "; its metadata vote is not replaced yet: " + view.voter_obstacle;
 }
 
 void JudgeNodes(const HealthView& view, v1::GetHealthResponse* health, std::vector<v1::HealthProblem>* problems) {
   view.image.nodes.ForEach([&](NodeId id, const metadata::Shared<metadata::Node>& node) {
     health->set_nodes(health->nodes() + 1);
-    TellMode(*node, problems);
+    TellMode(view, *node, problems);
     if (node->alive) {
       // Only a controller records failures. Without one, only the responding node is known to be alive.
       if (view.controller.value() != 0 || view.reports.contains(id)) health->set_nodes_alive(health->nodes_alive() + 1);
@@ -98,15 +101,17 @@ void JudgePartitions(const HealthView& view, v1::GetHealthResponse* health, std:
     std::string stalled_why;
     for (const auto& partition : topic->partitions) {
       health->set_partitions(health->partitions() + 1);
-      // Nobody misses the leader of what was deleted. It goes with the topic.
-      if (topic->shelved) continue;
+      // A deleted topic needs no leader, but a stalled move of it can delay a decommission.
+      if (topic->shelved && (!partition->movement || view.leaders.Of(partition->group).node.value() == 0)) continue;
       if (view.leaders.Of(partition->group).node.value() == 0) {
         (LacksRoom(view, *partition) ? cramped : leaderless).push_back(partition->number);
         continue;
       }
       const auto group = view.groups.find(partition->group);
       if (group == view.groups.end()) continue;
-      if (UnderReplicated(group->second, WantedReplicas({topic.get(), partition.get()}, view.image))) lagging.push_back(partition->number);
+      if (!topic->shelved && UnderReplicated(group->second, WantedReplicas({topic.get(), partition.get()}, view.image))) {
+        lagging.push_back(partition->number);
+      }
       if (group->second.stalled().empty()) continue;
       stalled.push_back(partition->number);
       if (stalled_why.empty()) stalled_why = group->second.stalled();
@@ -117,7 +122,7 @@ void JudgePartitions(const HealthView& view, v1::GetHealthResponse* health, std:
       for (size_t i = 0; i < std::min<size_t>(numbers.size(), 10); ++i) list += (i == 0 ? "" : ", ") + std::to_string(numbers[i]);
       if (numbers.size() > 10) list += ", ...";
       const std::string name =
-          topic->topic_namespace == metadata::kSystemNamespace ? topic->topic_namespace + "/" + topic->name : topic->name;
+          topic->topic_namespace == metadata::kSystemNamespace ? topic->topic_namespace + "/" + topic->name : metadata::NameFor(*topic);
       problems->push_back(
           Problem(severity, kind, "topic " + name + ", partitions " + list + " (" + std::to_string(numbers.size()) + " in all): " + text));
       *problems->back().mutable_topic() = RefOf(*topic);
@@ -139,6 +144,18 @@ void JudgeObstacles(const HealthView& view, std::vector<v1::HealthProblem>* prob
   problems->push_back(
       Problem(v1::HEALTH_STATUS_WARNING, "DECOMMISSION_STALLED",
               std::to_string(view.obstacles.size()) + " replicas on decommissioning nodes have no node to move to: " + list));
+}
+
+void JudgeReplacements(const HealthView& view, std::vector<v1::HealthProblem>* problems) {
+  for (const metadata::PendingReplacement& pending : view.replacements) {
+    const metadata::Node* node = view.image.FindNode(pending.node);
+    if (node == nullptr) continue;
+    std::string text = "node " + std::to_string(node->id.value()) + " (" + node->description.name + ") " +
+                       (node->alive ? "keeps restarting" : "is dead") + ", and is not replaced yet: " + pending.reason;
+    problems->push_back(pending.overdue ? Problem(v1::HEALTH_STATUS_WARNING, "REPLACEMENT_STALLED", std::move(text))
+                                        : Problem(v1::HEALTH_STATUS_OK, "REPLACEMENT_PENDING", std::move(text)));
+    problems->back().set_node_id(static_cast<int32_t>(node->id.value()));
+  }
 }
 
 void TellForecasts(const HealthView& view, std::vector<v1::HealthProblem>* problems) {
@@ -199,6 +216,10 @@ v1::GetHealthResponse JudgeHealth(const HealthView& view) {
   JudgeNodes(view, &health, &problems);
   JudgePartitions(view, &health, &problems);
   JudgeObstacles(view, &problems);
+  JudgeReplacements(view, &problems);
+  if (std::string risk = RackRisk(view.image, view.voters); !risk.empty()) {
+    problems.push_back(Problem(v1::HEALTH_STATUS_WARNING, "RACK_HOLDS_MAJORITY", std::move(risk)));
+  }
   JudgeTransactions(view, &problems);
   for (v1::HealthProblem& hint : HealthHints(view.image)) problems.push_back(std::move(hint));
   TellForecasts(view, &problems);

@@ -26,6 +26,11 @@ struct HealthView {
   GroupDescriptions::Found groups;
   // Replicas of decommissioning nodes that have no place to go: "topic/partition: why".
   std::vector<std::string> obstacles = {};
+  // Failed nodes that self-healing has not replaced yet.
+  std::vector<metadata::PendingReplacement> replacements = {};
+  // The metadata's voters, and why they cannot change now.
+  std::vector<ReplicaId> voters = {};
+  std::string voter_obstacle = {};
   // Disks that will be full soon.
   std::vector<DiskForecast> forecasts = {};
   // Unfinished transactions that are older than the cluster setting transaction_warn_ms, and the time to which their ages refer.

@@ -1,10 +1,12 @@
 #include "server/broker/calls/health_hints.h"
 
 #include <algorithm>
+#include <set>
 #include <string>
 #include <utility>
 
 #include "server/metadata/replication.h"
+#include "server/metadata/survivors.h"
 #include "server/metadata/topic_rules.h"
 
 namespace flotilla::broker {
@@ -28,7 +30,46 @@ uint32_t PossibleLevel(const metadata::Image& image) {
   return possible;
 }
 
+// The first of `racks` whose loss may leave `replicas` without a majority. Null: there is none.
+const std::string* CriticalRack(const metadata::Image& image, const std::set<std::string>& racks, const std::vector<ReplicaId>& replicas) {
+  if (replicas.size() < 3) return nullptr;
+  std::vector<const std::string*> placed;
+  for (const ReplicaId& replica : replicas) {
+    if (const metadata::Node* node = image.FindNode(replica.node)) placed.push_back(&node->description.rack);
+  }
+  for (const std::string& rack : racks) {
+    const auto lost = std::ranges::count_if(placed, [&rack](const std::string* one) { return one->empty() || *one == rack; });
+    if (2 * lost >= std::ssize(replicas)) return &rack;
+  }
+  return nullptr;
+}
+
 }  // namespace
+
+std::string RackRisk(const metadata::Image& image, const std::vector<ReplicaId>& voters) {
+  std::set<std::string> racks;
+  std::vector<std::string> without_rack;
+  image.nodes.ForEach([&](NodeId id, const metadata::Shared<metadata::Node>& node) {
+    if (node->description.rack.empty()) return without_rack.push_back("node " + std::to_string(id.value()));
+    racks.insert(node->description.rack);
+  });
+  if (racks.size() < 2) return "";
+  std::vector<std::string> at_risk;
+  if (const std::string* rack = CriticalRack(image, racks, voters)) at_risk.push_back("the metadata (rack " + *rack + ")");
+  image.topics.ForEach([&](const Uuid&, const metadata::Shared<metadata::Topic>& topic) {
+    if (topic->shelved) return;
+    for (const metadata::Shared<metadata::Partition>& partition : topic->partitions) {
+      const std::string* rack = CriticalRack(image, racks, partition->replicas);
+      if (rack != nullptr) at_risk.push_back(metadata::PartitionName(*topic, *partition) + " (rack " + *rack + ")");
+    }
+  });
+  if (at_risk.empty()) return "";
+  const std::string advice = without_rack.empty()
+                                 ? "spread the nodes evenly over at least three racks"
+                                 : "a node without a rack may be in any, so set node.rack on " + metadata::NamesOf(without_rack);
+  return "the loss of one rack would cost the majority of " + metadata::NamesOf(at_risk) + "; " + advice +
+         ", then run flotilla cluster balance --apply";
+}
 
 std::vector<v1::HealthProblem> HealthHints(const metadata::Image& image) {
   std::vector<v1::HealthProblem> hints;
@@ -43,7 +84,8 @@ std::vector<v1::HealthProblem> HealthHints(const metadata::Image& image) {
   if (std::string obstacle = metadata::SystemGrowthObstacle(image); !obstacle.empty()) {
     hints.push_back(Hint(v1::HEALTH_STATUS_OK, "FEW_COORDINATORS", std::move(obstacle)));
   }
-  const std::vector<std::string> obstacles = metadata::PlanResizing(image, {}, {}).obstacles;
+  std::vector<std::string> obstacles = metadata::PlanResizing(image, {}, {}).obstacles;
+  metadata::PlanRegrowth(image, {}, &obstacles);
   if (!obstacles.empty()) {
     hints.push_back(Hint(v1::HEALTH_STATUS_WARNING, "REPLICATION_STALLED",
                          std::to_string(obstacles.size()) +

@@ -1,6 +1,7 @@
-// Health findings of a working cluster: a feature level that can be raised, and replicas that are still missing. Pure.
+// Health findings of a working cluster: a feature level that can be raised, replicas that are still missing, and uneven racks. Pure.
 #pragma once
 
+#include <string>
 #include <vector>
 
 #include "flotilla/v1/cluster.pb.h"
@@ -10,5 +11,9 @@ namespace flotilla::broker {
 
 // The severity is OK, except for topics that cannot reach their requested replication factor.
 std::vector<v1::HealthProblem> HealthHints(const metadata::Image& image);
+
+// Describes the majorities, of partitions and of the metadata's `voters`, that the loss of one rack would cost. Empty: there are none, or
+// the cluster has fewer than two racks. A node without a rack may be in any. A single replica survives no loss, and is not reported.
+std::string RackRisk(const metadata::Image& image, const std::vector<ReplicaId>& voters);
 
 }  // namespace flotilla::broker

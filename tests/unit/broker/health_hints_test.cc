@@ -55,5 +55,33 @@ TEST_F(HealthHintsTest, ATopicThatCannotGetItsReplicas) {
   EXPECT_THAT(hints[0].message(), HasSubstr("orders/0"));
 }
 
+// The cluster has a node in each of `racks`. The first three are the metadata's voters. The partition orders/0 is on `replicas`.
+std::string RackRiskOf(const std::vector<std::string>& racks, const std::vector<uint64_t>& replicas = {1, 2, 3}) {
+  metadata::Scene scene;
+  scene.Found({.nodes = racks.size(), .racks = racks});
+  scene.Create("orders", {.partitions = 1, .replication_factor = std::ssize(replicas)});
+  scene.Place("orders", 0, replicas);
+  return RackRisk(scene.image(), {{NodeId{1}, 0}, {NodeId{2}, 0}, {NodeId{3}, 0}});
+}
+
+TEST(RackRiskTest, TwoOfThreeNodesInOneRackAreReported) {
+  EXPECT_THAT(RackRiskOf({"a", "a", "b"}), HasSubstr("the metadata (rack a), orders/0 (rack a); spread the nodes"));
+}
+
+TEST(RackRiskTest, ANodeWithoutARackMayBeInAny) { EXPECT_THAT(RackRiskOf({"a", "b", ""}), HasSubstr("set node.rack on node 3")); }
+
+TEST(RackRiskTest, OneRackOrNoneIsNotReported) {
+  EXPECT_EQ(RackRiskOf({"", "", ""}), "");
+  EXPECT_EQ(RackRiskOf({"a", "a", "a"}), "");
+  EXPECT_EQ(RackRiskOf({"a", "", ""}), "");
+}
+
+TEST(RackRiskTest, AmongThreeRacksOnlyAMisplacedPartitionIsReported) {
+  EXPECT_EQ(RackRiskOf({"a", "b", "c", "b"}), "");
+  EXPECT_EQ(RackRiskOf({"a", "b", "c", "b"}, {4}), "");
+  EXPECT_EQ(RackRiskOf({"a", "b", "c", "a", "b"}, {1, 2, 3, 4, 5}), "");
+  EXPECT_THAT(RackRiskOf({"a", "b", "c", "b"}, {1, 2, 4}), HasSubstr("the majority of orders/0 (rack b);"));
+}
+
 }  // namespace
 }  // namespace flotilla::broker

@@ -133,6 +133,7 @@ TEST_F(VotersTest, AHeirThatIsDeadIsWaitedForUntilItIsRemoved) {
   scene_.SetAlive(4, false);
   EXPECT_EQ(Planned({4}), "-");
   EXPECT_EQ(Planned({}, {4}), "-");
+  EXPECT_EQ(VoterChangeObstacle(scene_.image(), configuration_, {}), "the next voter is dead; start it, or remove it");
   Remove(4);
   EXPECT_EQ(Planned(), "demote 2 remove 4");
 }
