@@ -115,6 +115,7 @@ Reply<internal::v1::ReportResponse> MembershipCalls::Report(PendingCall /*call*/
                      .node = NodeId{node.node_id()},
                      .uuid = UuidOf(node.node_uuid()),
                      .peer_address = node.peer_address()};
+  report.boot = node.boot();
   report.metadata_version = LogIndex{request.metadata_version()};
   report.disk_total_bytes = request.disk_total_bytes();
   report.disk_free_bytes = request.disk_free_bytes();

@@ -95,7 +95,8 @@ void EndCheck::HealthAnswered(size_t machine, const CallOutcome& outcome) {
     // A lost or damaged disk leaves a dead node, replicas that nobody replaces yet, and moves that wait for it (Movers::Waiting).
     const bool left_over = world_.harmed != nullptr &&
                            (problem.kind() == "NODE_DEAD" || problem.kind() == "MOVE_STALLED" || problem.kind() == "DECOMMISSION_STALLED" ||
-                            problem.kind() == "UNDER_REPLICATED" || problem.kind() == "REPLICA_STOPPED");
+                            problem.kind() == "UNDER_REPLICATED" || problem.kind() == "REPLICA_STOPPED" ||
+                            problem.kind() == "REPLACEMENT_STALLED" || problem.kind() == "REPLICATION_STALLED");
     left_overs += left_over ? 1 : 0;
     // Clocks stay as far apart as they were put, and disks as sick.
     if (problem.severity() == v1::HEALTH_STATUS_OK || problem.kind() == "CLOCK_SKEW" || problem.kind() == "DISK_FILLS_UP") continue;
