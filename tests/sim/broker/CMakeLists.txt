@@ -37,6 +37,10 @@ flotilla_library(flotilla_broker_sim
     transaction_ledger.cc
     transactional_producer.cc
     upgraders.cc
+    volume.cc
+    volume_auditor.cc
+    volume_operator.cc
+    volume_workload.cc
     wires.cc
     witness.cc
     world.cc
@@ -88,3 +92,4 @@ flotilla_broker_workload(Copies 80000001 40 1000)
 flotilla_broker_workload(Queues 90000001 40 1000)
 flotilla_broker_workload(SelfHealing 100000001 20 1000)
 flotilla_broker_workload(Tiering 110000001 100 1000)
+flotilla_broker_workload(VolumeFaults 120000001 100 1000)

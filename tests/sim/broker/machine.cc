@@ -91,6 +91,12 @@ flotilla::broker::BrokerOptions Machine::Options() {
 }
 
 void Machine::Boot() {
+  if (marked_) {
+    environment_.tally.Add("data set aside");
+    Volume volume{.node = {.uuid = Uuid::Random(random())}, .set_aside = set_aside_};
+    volume.set_aside.Add(Snapshot().node);
+    Attach(volume);
+  }
   BeginLife();
   program_ = std::make_unique<Program>();
   program_->features = installed_;
@@ -104,7 +110,8 @@ void Machine::Boot() {
                                            .file = file_,
                                            .network = *program_->network,
                                            .clock = clock_,
-                                           .tier = program_->tier ? &program_->tier->around : nullptr},
+                                           .tier = program_->tier ? &program_->tier->around : nullptr,
+                                           .set_aside = environment_.swarm.has_volume_fault() ? &set_aside_ : nullptr},
       random().Fork());
   program_->sink.sink = program_->broker.get();
   Post([this] { StartBroker(); });
@@ -115,7 +122,7 @@ void Machine::Boot() {
 void Machine::StartBroker() {
   const Status started = program_->broker->Start();
   program_->started = true;
-  if (!started.ok() && !dead() && sound() && store().health().ok() && !IsTooOld(started)) {
+  if (!started.ok() && !dead() && sound() && store().health().ok() && !IsTooOld(started) && !IsDueToVolumeFault(started)) {
     environment_.verdict.Violated("a node starts", "machine ", place(), " does not: ", started);
   }
 }
@@ -146,13 +153,51 @@ void Machine::LookAfterStop(uint64_t life, Time deadline) {
   if (!IsLife(life)) return;
   if (program_->broker->ReadyToStop()) {
     environment_.tally.Add("orderly stop in time");
-    return Kill("stopped");
+    return Exit("stopped");
   }
   if (environment_.events.now() >= deadline) {
     environment_.tally.Add("orderly stop cut short");
-    return Kill("stopped after its grace");
+    return Exit("stopped after its grace");
   }
   environment_.events.After(kLookAtStop, [this, life, deadline] { LookAfterStop(life, deadline); });
+}
+
+void Machine::Exit(const char* why) {
+  Post([this, why] {
+    program_->broker->StoreCommits();
+    Pause(environment_.events.now() + kStopGrace);
+    environment_.events.After(0, [this, life = life(), why] { AwaitWrites(life, why); });
+  });
+}
+
+void Machine::AwaitWrites(uint64_t life, const char* why) {
+  if (!IsLife(life)) return;
+  program_->stopped_cleanly = store().idle() && paused();
+  if (store().idle() || !paused()) return Kill(why);
+  environment_.events.After(kMillisecond, [this, life, why] { AwaitWrites(life, why); });
+}
+
+Volume Machine::Snapshot() {
+  if (down()) CHECK(storage::MemoryStore::Open(disk()).ok());
+  return {.node = {.uuid = uuid_, .state = file_.state, .logs = disk().Image()}, .set_aside = set_aside_, .marked = marked_};
+}
+
+void Machine::Attach(const Volume& volume) {
+  CHECK(down());
+  WriteDiskImage(volume.node.logs, disk());
+  uuid_ = volume.node.uuid;
+  file_.state = volume.node.state;
+  set_aside_ = volume.set_aside;
+  marked_ = volume.marked;
+  environment_.trace.Mark(Event::kFault, place(), 81, file_.state.node_id());
+  environment_.trace.Story(place(), "has the volume of node ", file_.state.node_id(), ", with ", set_aside_.copies().size(),
+                           " copies set aside");
+}
+
+bool Machine::IsDueToVolumeFault(const Status& halted) const {
+  const Refusal refusal = RefusalOf(halted);
+  return environment_.swarm.has_volume_fault() &&
+         (raft::IsRollback(halted) || raft::IsDivergence(halted) || refusal == Refusal::kNodeRemoved || refusal == Refusal::kNodeMismatch);
 }
 
 void Machine::Wipe() {
@@ -275,6 +320,11 @@ void Machine::LookAfter() {
   program_->leaving = true;
   environment_.tally.Add("process ends by itself");
   environment_.trace.Story(place(), "has to stop: ", halted);
+  if (IsDueToVolumeFault(halted)) {
+    // As RejoinsAfter in the daemon. Without rejoin_when_removed, the operator runs `flotillad set-aside`.
+    if (raft::IsRollback(halted) || RefusalOf(halted) == Refusal::kNodeRemoved) MarkForSetAside();
+    return Exit("it had to stop");
+  }
   if (RefusalOf(halted) == Refusal::kNodeRemoved) {
     removed_ = true;
     owner_.OnRemoved(*this);

@@ -19,6 +19,7 @@
 #include "tests/sim/broker/peer_ports.h"
 #include "tests/sim/broker/sim_clock.h"
 #include "tests/sim/broker/swarm.h"
+#include "tests/sim/broker/volume.h"
 #include "tests/sim/broker/wires.h"
 #include "tests/sim/computer.h"
 #include "tests/sim/event_queue.h"
@@ -72,9 +73,11 @@ class Machine final : public Computer {
   // It runs, and has read what it remembers.
   bool serving() const { return up() && program_->started; }
   bool stopping() const { return up() && program_->stopping; }
+  // Its process has stored its commit indexes, and ends.
+  bool stopped_cleanly() const { return program_->stopped_cleanly; }
   // Nobody starts it for the time being.
-  bool set_aside() const { return set_aside_; }
-  void SetAside(bool aside) { set_aside_ = aside; }
+  bool kept_down() const { return kept_down_; }
+  void KeepDown(bool kept) { kept_down_ = kept; }
   // Its node was removed from the cluster: nobody starts it again before it has an empty disk.
   bool removed() const { return removed_; }
   SimClock& clock() { return clock_; }
@@ -105,6 +108,13 @@ class Machine final : public Computer {
   void StopOrderly();
   // Down: an empty disk, and so another node.
   void Wipe();
+  // What is durable, and of a machine that is down also what a start would recover.
+  Volume Snapshot();
+  // Only while down().
+  void Attach(const Volume& volume);
+  // From the next start on it is a new node, and keeps its data set aside.
+  void MarkForSetAside() { marked_ = true; }
+  const SetAsideDisks& set_aside() const { return set_aside_; }
   // Down, with metadata on its disk: from its next start on it is the metadata's only voter (flotillad recover-metadata). False: its disk
   // failed, and it may be or not.
   bool RecoverMetadata();
@@ -153,6 +163,7 @@ class Machine final : public Computer {
     bool started = false;
     bool stopping = false;
     bool leaving = false;
+    bool stopped_cleanly = false;
   };
 
   flotilla::broker::BrokerOptions Options();
@@ -161,6 +172,11 @@ class Machine final : public Computer {
   void LookAfter();
   // Its program says that the cluster has gone beyond what it knows. Whether it has is seen in the end.
   bool IsTooOld(const Status& halted);
+  // A node has these reasons to stop after a volume fault.
+  bool IsDueToVolumeFault(const Status& halted) const;
+  // As the daemon ends: the broker queues its commit indexes and does nothing more, and the store writes its queue.
+  void Exit(const char* why);
+  void AwaitWrites(uint64_t life, const char* why);
   void LookAfterStop(uint64_t life, Time deadline);
   void LookAfterFailure(uint64_t life, Time since);
 
@@ -176,12 +192,14 @@ class Machine final : public Computer {
   RememberedFile file_;
   std::vector<std::string> seeds_;
   Uuid uuid_;
+  SetAsideDisks set_aside_;
+  bool marked_ = false;
   uint32_t too_old_for_ = 0;
   metadata::FeatureRange installed_ = metadata::kSupportedFeatures;
   std::unique_ptr<Program> program_;
   uint64_t next_session_ = 1;
   bool removed_ = false;
-  bool set_aside_ = false;
+  bool kept_down_ = false;
   bool damaged_ = false;
   bool crippled_ = false;
 };

@@ -28,7 +28,7 @@ void Orchestrator::Start() {
 void Orchestrator::Stop() {
   stopped_ = true;
   recurring_.Stop();
-  for (const auto& machine : world_.machines()) machine->SetAside(false);
+  for (const auto& machine : world_.machines()) machine->KeepDown(false);
 }
 
 void Orchestrator::Configure() {
@@ -65,10 +65,10 @@ void Orchestrator::LoseDisk() {
   machine.PowerCut(0, "its disk is lost");
   world_.witness().OnWiped(machine);
   machine.Wipe();
-  machine.SetAside(true);
+  machine.KeepDown(true);
   world_.events().After(About(random_.OneIn(3) ? 20 * kSecond : kSecond), [this, &machine, node] {
     if (world_.moves().newest()->WasRemoved(node)) world_.tally().Add("lost node replaced on the others");
-    machine.SetAside(false);
+    machine.KeepDown(false);
     if (machine.down()) machine.Boot();
   });
 }

@@ -36,7 +36,7 @@ void Rescuers::Strike() {
   nodes_.clear();
   for (Machine* machine : struck_) {
     nodes_.emplace_back(machine->remembered().node_id());
-    machine->SetAside(true);
+    machine->KeepDown(true);
     if (!machine->down()) machine->PowerCut(static_cast<uint32_t>(random_.Below(5) * 25), "several lose their power at once");
   }
   world_.events().After(kAllArrived, [this, now = world_.now()] { Judge(now); });
@@ -164,7 +164,7 @@ void Rescuers::RecoverMetadata() {
 }
 
 void Rescuers::StopKeeper() {
-  keeper_->SetAside(true);
+  keeper_->KeepDown(true);
   if (!keeper_->down()) {
     if (!keeper_->serving()) keeper_->Kill("it has hardly begun, and is stopped");
     keeper_->StopOrderly();
@@ -176,12 +176,12 @@ void Rescuers::StopKeeper() {
     return;
   }
   world_.tally().Add("metadata went on alone");
-  keeper_->SetAside(false);
+  keeper_->KeepDown(false);
 }
 
 void Rescuers::Spare() {
   for (Machine* machine : struck_) {
-    if (machine != nullptr) machine->SetAside(false);
+    if (machine != nullptr) machine->KeepDown(false);
   }
 }
 

@@ -30,6 +30,8 @@
 #include "tests/sim/broker/transaction_auditor.h"
 #include "tests/sim/broker/transactional_producer.h"
 #include "tests/sim/broker/upgraders.h"
+#include "tests/sim/broker/volume_operator.h"
+#include "tests/sim/broker/volume_workload.h"
 #include "tests/sim/broker/world.h"
 
 namespace flotilla::sim::broker {
@@ -56,6 +58,11 @@ class Simulation {
  public:
   Simulation(const Swarm& swarm, const RunOptions& options)
       : world_(swarm, options.excerpt, options.mode, options.out), nemesis_(world_, world_.Fork()) {
+    if (swarm.has_volume_fault()) {
+      clients_.push_back(std::make_unique<VolumeWorkload>(world_));
+      clients_.push_back(std::make_unique<VolumeOperator>(world_));
+      return;
+    }
     const auto add = [this](uint32_t count, const auto& make) {
       for (uint32_t i = 0; i < count; ++i) clients_.push_back(make());
     };
@@ -97,7 +104,7 @@ class Simulation {
     Birth();
     if (world_.verdict().ok()) Hurt();
     if (world_.verdict().ok()) Heal();
-    if (world_.verdict().ok()) End();
+    if (world_.verdict().ok() && !world_.swarm().has_volume_fault()) End();
     for (const auto& machine : world_.machines()) {
       const storage::DiskEvents& disk = machine->disk().events();
       world_.tally().Add("unsynced write lost", disk.unsynced_lost);
@@ -204,6 +211,7 @@ class Simulation {
       world_.moves().Tell(world_.machines(), world_.trace());
       return world_.verdict().Violated("progress", "after ", HealingMax() / kSecond, " s without faults ", waiting);
     }
+    if (world_.swarm().has_volume_fault()) return;
     Phase("everything has to work");
     clients_.push_back(std::make_unique<EndCheck>(world_));
     auto& check = static_cast<EndCheck&>(*clients_.back());

@@ -189,6 +189,31 @@ void MakeSelfHealing(Random& random, Swarm* swarm) {
   swarm->partition_producers = swarm->plain_producers = swarm->fetchers = 1;
 }
 
+// Without the faults that delay a write for a second: the checks rely on a stored commit index.
+void MakeVolumeFaults(Random& random, Swarm* swarm) {
+  using enum VolumeFault;
+  swarm->volume_fault = OneOf(random, {kOneRollback, kOneRollback, kTwoRollbacks, kTwoRollbacks, kTwoRollbacks, kTwoRollbacks, kEmpty,
+                                       kEmpty, kForeign, kSwap, kLostSeeds});
+  swarm->self_healing = !random.OneIn(3);
+  swarm->calm_birth = true;
+  swarm->machines = static_cast<uint32_t>(random.Between(swarm->volume_fault == kLostSeeds ? 4 : 3, 5));
+  swarm->founders = swarm->volume_fault == kLostSeeds || random.OneIn(2) ? 3 : swarm->machines;
+  swarm->disk.reserve_bytes = swarm->store.reserve_bytes;
+  const FaultRates all = swarm->faults;
+  swarm->faults = {.cut = all.cut,
+                   .partition = all.partition,
+                   .slow_link = all.slow_link,
+                   .kill = all.kill,
+                   .power_cut = all.power_cut,
+                   .crash_at_boundary = all.crash_at_boundary,
+                   .whole_cluster = all.whole_cluster,
+                   .orderly_stop = all.orderly_stop};
+  if (random.OneIn(3)) swarm->faults = {};
+  swarm->operations.produce = OneOf<Time>(random, {100 * kMillisecond, 300 * kMillisecond, kSecond});
+  swarm->operations.move = Sometimes(random, 2, 500 * kMillisecond, 3 * kSecond);
+  swarm->topics_max = 3;
+}
+
 // Tiny objects, and a manifest that folds again and again.
 Swarm MakeTiering(uint64_t seed) {
   constexpr std::array kWorkloads = {Swarm::kSeedsWithRetention, Swarm::kSeedsWithTransactions, Swarm::kSeedsWithCopies,
@@ -264,6 +289,10 @@ Swarm MakeSwarm(uint64_t seed) {
     MakeSelfHealing(random, &swarm);
     return swarm;
   }
+  if (seed >= Swarm::kSeedsWithVolumeFaults && seed < Swarm::kSeedsWithVolumeFaultsEnd) {
+    MakeVolumeFaults(random, &swarm);
+    return swarm;
+  }
   if (random.OneIn(2)) MakeMoves(random, &swarm);
   MakeDisks(random, &swarm);
   if (random.OneIn(4)) MakeUpgrades(random, &swarm);
@@ -304,7 +333,9 @@ Swarm MakeSwarm(uint64_t seed) {
 }
 
 std::string Swarm::Describe() const {
+  constexpr std::array kVolumeFaults = {"", "one rollback", "two rollbacks", "empty volume", "foreign volume", "swap", "lost seeds"};
   std::ostringstream out;
+  if (has_volume_fault()) out << kVolumeFaults.at(static_cast<size_t>(volume_fault)) << (self_healing ? ", self-healing; " : "; ");
   out << machines << " machines (" << founders << " founders" << (moves ? ", moves" : "") << (upgrades ? ", upgrades" : "")
       << (lost_disks != 0 ? ", " + std::to_string(lost_disks) + " disks lost at once" : "") << "), election " << core.election_ticks
       << " ticks, heartbeat " << core.heartbeat_ticks << ", loss " << wires.loss << ", reset " << wires.reset << ", producers "

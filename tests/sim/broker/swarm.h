@@ -75,6 +75,9 @@ struct OperationRates {
 // Disks that stay slow when everything else heals: nodes then lead what no other node can lead, and nothing else.
 enum class SickDisks : uint8_t { kNone, kOne, kAll };
 
+// An operator's mistake (volume_operator.h).
+enum class VolumeFault : uint8_t { kNone, kOneRollback, kTwoRollbacks, kEmpty, kForeign, kSwap, kLostSeeds };
+
 struct Swarm {
   uint64_t seed = 0;
   uint32_t machines = 3;
@@ -147,6 +150,11 @@ struct Swarm {
   bool tiering = false;
   tier::Options tier;
   BucketFaults bucket;
+  // These seeds have a volume fault, and a workload and checks of their own.
+  static constexpr uint64_t kSeedsWithVolumeFaults = 120'000'000;
+  static constexpr uint64_t kSeedsWithVolumeFaultsEnd = 130'000'000;
+  VolumeFault volume_fault = VolumeFault::kNone;
+  bool has_volume_fault() const { return volume_fault != VolumeFault::kNone; }
   int64_t clock_jump_ms_max = 600'000;
   uint32_t topics_first = 2;
   uint32_t topics_max = 5;

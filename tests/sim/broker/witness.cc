@@ -24,7 +24,10 @@ std::string Witness::NameOf(GroupId group) const {
 void Witness::OnSubmit(const Machine& machine, const storage::WriteTask& task) {
   const storage::GroupImage* before = machine.disk().Find(task.group);
   if (task.create) tally_.Add("replica made");
-  if (task.destroy) tally_.Add("replica deleted");
+  if (task.destroy) {
+    tally_.Add("replica deleted");
+    trace_.Story(machine.place(), "deletes its replica of ", NameOf(task.group));
+  }
   if (task.replace_log) {
     tally_.Add("log replaced by a snapshot");
     trace_.Story(machine.place(), "takes a snapshot of ", NameOf(task.group), " from its leader");

@@ -51,6 +51,7 @@ World::World(const Swarm& swarm, const Excerpt& excerpt, Trace::Mode mode, std::
 }
 
 World::~World() {
+  on_down = nullptr;
   // A dead process has no effects any more.
   for (const auto& machine : machines_) machine->Kill("the run is over");
 }
@@ -63,6 +64,7 @@ Machine* World::AtAddress(const std::string& peer_address) {
 }
 
 void World::OnDown(Machine& machine) {
+  if (on_down) on_down(machine);
   connections_->OnDown(machine);
   machine.network().Abandon();
   for (const auto& other : machines_) {
@@ -72,8 +74,11 @@ void World::OnDown(Machine& machine) {
 }
 
 void World::OnEventOver(Machine& machine) {
-  CheckImage(machine);
-  moves_.OnEventOver(machine);
+  // After a rollback, the metadata and the groups have more than one history.
+  if (!swarm_.has_volume_fault()) {
+    CheckImage(machine);
+    moves_.OnEventOver(machine);
+  }
   if (machine.queued_work() > kQueuedWorkMax) {
     verdict_.Violated("queues are bounded", "machine ", machine.place(), " has ", machine.queued_work(),
                       " pieces of work to do; the limit is ", kQueuedWorkMax);

@@ -1,6 +1,7 @@
 // All of a run: machines, wires, clients' knowledge, and the rules that look at the machines from outside.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <set>
 #include <string>
@@ -53,6 +54,8 @@ class World final : private MachineOwner, private PeerDirectory {
   // The machine whose disk stays slow although all is healed, if it is one alone.
   Machine* sick = nullptr;
   bool cluster_made = false;
+  // Called while the broker of a process that ends still exists.
+  std::function<void(Machine&)> on_down;
   // Partitions outside the ledger that operators move, too.
   std::vector<PartitionName> other_partitions;
   // Nodes that lost their disks: they never come back.
@@ -69,7 +72,7 @@ class World final : private MachineOwner, private PeerDirectory {
  private:
   void OnSubmit(Machine& machine, const storage::WriteTask& task) override {
     witness_.OnSubmit(machine, task);
-    moves_.OnWrite(machine, task);
+    if (!swarm_.has_volume_fault()) moves_.OnWrite(machine, task);
   }
   void OnDown(Machine& machine) override;
   void OnEventOver(Machine& machine) override;
