@@ -195,6 +195,8 @@ void Machine::Attach(const Volume& volume) {
 }
 
 bool Machine::IsDueToVolumeFault(const Status& halted) const {
+  // Two restored nodes can elect a second leader in one term. Raft then splices two metadata logs, and the replay fails.
+  if (environment_.swarm.volume_fault == VolumeFault::kTwoRollbacks && halted.reason() == Reason::kReplicaFaulted) return true;
   const Refusal refusal = RefusalOf(halted);
   return environment_.swarm.has_volume_fault() &&
          (raft::IsRollback(halted) || raft::IsDivergence(halted) || refusal == Refusal::kNodeRemoved || refusal == Refusal::kNodeMismatch);
@@ -321,8 +323,10 @@ void Machine::LookAfter() {
   environment_.tally.Add("process ends by itself");
   environment_.trace.Story(place(), "has to stop: ", halted);
   if (IsDueToVolumeFault(halted)) {
-    // As RejoinsAfter in the daemon. Without rejoin_when_removed, the operator runs `flotillad set-aside`.
+    // As RejoinsAfter in the daemon, with rejoin_when_removed.
     if (raft::IsRollback(halted) || RefusalOf(halted) == Refusal::kNodeRemoved) MarkForSetAside();
+    // Sooner or later, an operator runs `flotillad set-aside` on a node whose metadata diverges.
+    if (raft::IsDivergence(halted) && random().OneIn(8)) MarkForSetAside();
     return Exit("it had to stop");
   }
   if (RefusalOf(halted) == Refusal::kNodeRemoved) {

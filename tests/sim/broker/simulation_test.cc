@@ -29,6 +29,7 @@ TEST_P(SameSeedTest, IsTheSameRun) {
 }
 INSTANTIATE_TEST_SUITE_P(BrokerSimulation, SameSeedTest, testing::Range<uint64_t>(1, 9), NameOf);
 INSTANTIATE_TEST_SUITE_P(WorkQueue, SameSeedTest, testing::Values<uint64_t>(90'000'001), NameOf);
+INSTANTIATE_TEST_SUITE_P(VolumeFaults, SameSeedTest, testing::Values<uint64_t>(120'000'001), NameOf);
 
 TEST(BrokerSimulationTest, WritingTheTraceChangesNothing) {
   std::ostringstream text;
