@@ -89,6 +89,17 @@ std::optional<PendingReplacement> WhyPending(const Node& node, int64_t left_ms, 
   return PendingReplacement{.node = node.id, .overdue = true, .reason = std::move(obstacle)};
 }
 
+// A decommission that began after the successor's death is an operator's.
+bool HasLostItsSuccessor(const Node& node, const Image& image) {
+  if (!node.alive || node.mode != NodeMode::kDecommissioning) return false;
+  bool lost = false;
+  image.nodes.ForEach([&](NodeId id, const Shared<Node>& other) {
+    lost |= id > node.id && IsSameMachine(other->description, node.description) && !other->alive &&
+            other->mode != NodeMode::kDecommissioning && node.mode_changed_at_ms <= other->liveness_changed_at_ms;
+  });
+  return lost;
+}
+
 }  // namespace
 
 bool IsSameMachine(const NodeDescription& a, const NodeDescription& b) { return a.name == b.name && a.peer_address == b.peer_address; }
@@ -112,6 +123,7 @@ ReplacementPlan PlanReplacement(const Image& image, const GroupSizes& sizes, con
   const int64_t after_ms = ReplaceAfterMillis(image);
   ReplacementPlan plan;
   image.nodes.ForEach([&](NodeId id, const Shared<Node>& node) {
+    if (replaces_wiped && HasLostItsSuccessor(*node, image)) plan.returned = id;
     const std::optional<int64_t> failed_ms = FailedMillis(*node, options);
     if (!failed_ms || node->mode == NodeMode::kDecommissioning) return;
     // The successor of a wiped node has space for all it had. A partition without a majority waits, and delays no other.

@@ -49,6 +49,8 @@ struct PendingReplacement {
 };
 struct ReplacementPlan {
   std::optional<NodeId> next;  // the node to decommission now
+  // The node to recommission. Its volume came back while an empty one was replacing it, so the moves to that one cannot finish.
+  std::optional<NodeId> returned;
   std::vector<PendingReplacement> pending;
 };
 // By the settings replace_wiped_nodes and replace_dead_nodes_ms. A deleted topic whose replica cannot move does not delay the replacement

@@ -361,9 +361,16 @@ ReplacementPlan MetadataController::PlanReplacements() const {
 }
 
 void MetadataController::ReplaceDeadNode() {
-  const std::optional<NodeId> next = PlanReplacements().next;
-  if (!next) return;
-  const Node& node = *leading_->image->FindNode(*next);
+  const ReplacementPlan plan = PlanReplacements();
+  if (plan.returned) {
+    LOG(WARNING) << "recommissioning a node whose volume is back: node=" << *plan.returned;
+    const ChangeNodeMode recommission{.node = *plan.returned, .mode = NodeMode::kActive, .recommission = true};
+    Result<Decision> decision = Decide(recommission, *leading_->image, {.now_ms = clock_.WallMillis()});
+    if (decision.ok()) (void)Propose(std::move(decision->records), Waiting{}).ok();
+    return;
+  }
+  if (!plan.next) return;
+  const Node& node = *leading_->image->FindNode(*plan.next);
   const char* failure = node.alive ? "crash_loop" : "timeout";
   LOG(WARNING) << "replacing a dead node: node=" << node.id << " reason=" << (IsWiped(node, *leading_->image) ? "wiped" : failure);
   (void)Propose({ModeChangeOf(node.id, NodeMode::kDecommissioning, clock_.WallMillis())}, Waiting{}).ok();

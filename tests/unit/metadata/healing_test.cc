@@ -1,6 +1,7 @@
 #include "server/metadata/healing.h"
 
 #include "server/metadata/deleted_topics.h"
+#include "server/metadata/node_changes.h"
 #include "tests/unit/metadata/scene.h"
 
 namespace flotilla::metadata {
@@ -76,6 +77,22 @@ TEST_F(HealingTest, ANodeWithAnEmptyDiskReplacesItsFormerSelfEvenIfAPartitionIsL
   EXPECT_EQ(ReplacedAfter(0), 3);
   scene_.Replay({ModeChangeOf(NodeId{3}, NodeMode::kDecommissioning, scene_.now_ms)});
   EXPECT_EQ(ReplacedAfter(0), 0);
+}
+
+TEST_F(HealingTest, AVolumeThatReturnsDuringItsReplacementReplacesTheEmptyOneInstead) {
+  Found({.nodes = 3});
+  Set("replace_wiped_nodes", "true");
+  scene_.SetAlive(3, false);
+  ComeBackEmpty(3, "n3");
+  scene_.Replay({ModeChangeOf(NodeId{3}, NodeMode::kDecommissioning, scene_.now_ms)});
+  EXPECT_EQ(PlanAfter(0, 0).returned, std::nullopt);
+  scene_.SetAlive(4, false);
+  scene_.SetAlive(3, true);
+  EXPECT_EQ(PlanAfter(0, 0).returned, NodeId{3});
+  scene_.Replay({ModeChangeOf(NodeId{3}, NodeMode::kActive, scene_.now_ms)});
+  EXPECT_EQ(ReplacedAfter(0), 4);
+  scene_.Replay({ModeChangeOf(NodeId{3}, NodeMode::kDecommissioning, scene_.now_ms + kMinute)});
+  EXPECT_EQ(PlanAfter(kMinute, kMinute).returned, std::nullopt) << "an operator's decommission stands";
 }
 
 TEST_F(HealingTest, AnotherNameAtTheSameAddressReplacesNobody) {
