@@ -2,6 +2,7 @@
 #include <glog/logging.h>
 
 #include <algorithm>
+#include <utility>
 
 #include "raft/core/quorum.h"
 #include "raft/core/raft_core.h"
@@ -19,6 +20,8 @@ constexpr uint32_t kSilentTimeoutsOfReluctant = 1;
 // timeouts well above what an election takes; here they find that themselves.
 constexpr uint32_t kTermsBeforePatience = 2;
 constexpr uint32_t kPatienceDoublings = 3;
+// After so many pre-votes in a row, the other voters may have had terms that this replica never heard of.
+constexpr uint32_t kPreVotesOfIsolated = 3;
 
 // Breaks the tie between two pre-candidates. The order depends on the group, so that leaderships spread.
 bool WinsTie(const Message& request) { return request.group.value() % 2 == 0 ? request.from < request.to : request.to < request.from; }
@@ -78,6 +81,7 @@ void RaftCore::HeardFromLeader(Tick when) {
   follower_.lost_at.reset();
   follower_.silent_timeouts = 0;
   follower_.terms_without_leader = 0;
+  follower_.pre_votes = 0;
   // One draw for a tick, however much is heard in it, and the last one counts: the longest of many would be near twice the timeout, and
   // the same for everybody.
   if (when <= follower_.heard_at && !alarmed) return;
@@ -162,16 +166,24 @@ void RaftCore::StartPreVote() {
   ResetElectionTimer();
   campaign_ = {.transfer = false, .term = term() + 1, .deadline = follower_.election_deadline, .votes = {}};
   ++counters_.elections_started;
+  if (follower_.pre_votes) ++*follower_.pre_votes;
   AskForVotes();
   AskAgainLater();
   RecordVote(options_.self, true);
+}
+
+Term RaftCore::NextTerm() {
+  const bool was_away = std::exchange(follower_.pre_votes, 0).value_or(kPreVotesOfIsolated) >= kPreVotesOfIsolated;
+  // A new group has had no terms, and a sole replica has nobody to differ from.
+  const bool skips = was_away && options_.skipped_terms_max != 0 && term() != Term{0} && log_.configuration().Replicas().size() > 1;
+  return term() + 1 + (skips ? random_.Below(options_.skipped_terms_max + 1) : 0);
 }
 
 void RaftCore::StartCampaign(bool transfer) {
   RefuseForwardedReads(kNever);
   role_ = Role::kCandidate;
   SetLeader(kNoReplica);
-  SetTerm(term() + 1);
+  SetTerm(NextTerm());
   hard_state_.voted_for = options_.self;
   ResetElectionTimer();
   campaign_ = {.transfer = transfer, .term = term(), .deadline = follower_.election_deadline, .votes = {}};

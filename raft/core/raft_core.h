@@ -66,6 +66,9 @@ struct CoreOptions {
   uint32_t leader_lost_ticks = 2;
   // A write refused with DISK_FULL is tried again after so long.
   uint32_t disk_full_retry_ticks = 20;
+  // The first campaign after a restart or a long isolation skips a random number of terms, up to this many. Voters that were restored
+  // from snapshots would otherwise reuse terms that they have forgotten, and different entries would have the same index and term.
+  uint32_t skipped_terms_max = 0;
   size_t append_bytes_max = limits::kAppendBytesMax;
   size_t append_entries_max = limits::kAppendEntriesMax;
   size_t inflight_messages_max = limits::kInflightMessagesMax;
@@ -294,6 +297,8 @@ class RaftCore {
     std::optional<Tick> lost_at;        // the connection to the leader broke, and it was not heard of in a later tick
     uint32_t silent_timeouts = 0;       // since then, while it did not campaign
     uint32_t terms_without_leader = 0;  // that began since a leader was heard of
+    // Since it last heard of a leader or campaigned. Nothing: it has done neither since its start.
+    std::optional<uint32_t> pre_votes;
   };
   struct Campaigning {  // pre-candidate and candidate
     bool transfer = false;
@@ -330,6 +335,7 @@ class RaftCore {
   void BecomeFollower(Term term, ReplicaId leader);
   void StartPreVote();
   void StartCampaign(bool transfer);
+  Term NextTerm();
   void BecomeLeader();
   void StopLeading();
   bool MayCampaign() const;

@@ -81,7 +81,7 @@ class VolumeScene(unittest.TestCase):
         """Nodes 1 and 2 run with 300 records. Node 3 is down, and has 1,300."""
         *restored, intact = self.cluster.nodes
         snapshots = [self.snapshot(node, 300) for node in restored]
-        if restart_first:  # then the lost records are of the term that the restored nodes start again
+        if restart_first:  # then the lost records are of a term that the restored nodes have forgotten
             for node in self.cluster.nodes:
                 node.kill()
             self.cluster.heal()
@@ -148,7 +148,7 @@ class RestoredMajorityTest(VolumeScene):
         self.start()
         self.assert_the_intact_node_keeps_its_records(self.lose_1000_records_on_two_nodes())
 
-    def test_the_conflict_is_found_also_if_both_logs_have_the_same_terms(self):
+    def test_the_conflict_is_found_also_if_the_lost_records_are_of_a_later_term(self):
         self.start()
         self.assert_the_intact_node_keeps_its_records(self.lose_1000_records_on_two_nodes(restart_first=True))
 

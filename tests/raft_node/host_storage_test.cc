@@ -44,6 +44,22 @@ TEST(HostStorageTest, CommitIndexesAreStoredInOneWriteAndOnlyWhenTheyHaveAdvance
   EXPECT_EQ(store.Load(kOther)->hard_state.commit, LogIndex{3});
 }
 
+TEST(HostStorageTest, OnlyTheFirstElectionAfterARestartOfAllReplicasSkipsTerms) {
+  HostOptions options;
+  options.core.skipped_terms_max = 1'000'000;
+  HostCluster cluster(3, options);
+  cluster.CreateEverywhere();
+  EXPECT_EQ(cluster.core(cluster.WaitForLeader()).term(), Term{1});
+  for (const uint64_t node : {1, 2, 3}) cluster.Restart(node);
+  const uint64_t leader = cluster.WaitForLeader();
+  const Term skipped_to = cluster.core(leader).term();
+  EXPECT_GT(skipped_to, Term{10});
+  cluster.Ticks(10);
+  cluster.Kill(leader);
+  cluster.Ticks(100);
+  EXPECT_LT(cluster.core(cluster.WaitForLeader()).term(), skipped_to + 10);
+}
+
 TEST(HostStorageTest, TruncatedEntriesAreCounted) {
   HostCluster cluster(3);
   cluster.CreateEverywhere();

@@ -37,6 +37,8 @@ constexpr raft::Tick kOpenAgainTicks = 20;
 constexpr raft::Tick kConfirmAgainTicks = 10;
 // With a heartbeat and a sync, every replica has stored a commit index within a second.
 constexpr Duration kStoreCommitsEvery = std::chrono::milliseconds(500);
+// Makes a reused term unlikely, and leaves Kafka's 31-bit leader epochs enough for millions of restarts.
+constexpr uint32_t kSkippedTermsMax = 1000;
 // A message shows for this long which of two nodes runs at their address. The metadata decides otherwise.
 constexpr Duration kHeardAtAddressFor = std::chrono::seconds(5);
 
@@ -45,6 +47,7 @@ raft::HostOptions HostOptionsOf(const BrokerOptions& options, const internal::v1
   host.node = NodeId{state.node_id()};
   host.boot = state.boot();
   host.core = options.core;
+  host.core.skipped_terms_max = kSkippedTermsMax;
   host.recovery_exempt = {metadata::kMetadataGroup};
   host.keep_entries_for_followers = options.keep_entries_for_followers;
   return host;
