@@ -137,6 +137,9 @@ int ExportLog(const LogExportOptions& options, const Talk& talk) {
   if (const Status exported = exporter.Run(); !exported.ok()) return Fail(exported, talk);
   talk.err << "exported " << exporter.printed() << " records of " << state->identity.label;
   if (exporter.undecided() != 0) talk.err << "; " << exporter.undecided() << " are of transactions whose outcome this log does not have";
+  if (const Offset start = state->bounds.start.end_offset; start.value() > options.from_offset) {
+    talk.err << "; below offset " << start << " this log has only compacted records, and no tiered ones";
+  }
   talk.err << '\n';
   return 0;
 }

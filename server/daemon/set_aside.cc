@@ -3,7 +3,6 @@
 #include <fcntl.h>
 #include <glog/logging.h>
 
-#include <algorithm>
 #include <array>
 #include <filesystem>
 #include <memory>
@@ -18,9 +17,10 @@ namespace flotilla {
 namespace {
 
 constexpr char kSetAsideMark[] = "/REMOVED";
+constexpr const char* kDatabaseFolder = "/db";
 // Everything that a node writes into its data directory, except LOCK and BALLAST, which hold no data.
-constexpr std::array kNodeFiles = {"/IDENTITY", "/EVIDENCE", "/NODE", "/FAILURE", "/ADMIN_RESET", "/db"};
-// In set-aside/: a copy whose files are being moved in, and one that is being deleted.
+constexpr std::array kNodeFiles = {"/IDENTITY", "/EVIDENCE", "/NODE", "/FAILURE", "/ADMIN_RESET", kDatabaseFolder};
+// In set-aside/: a copy whose files are being moved in, and a database that is being deleted.
 constexpr char kIncomingCopy[] = "/.incoming";
 constexpr char kOutgoingCopy[] = "/.outgoing";
 
@@ -62,7 +62,8 @@ Result<std::string> MoveNodeFiles(const std::string& directory) {
 }
 
 Result<std::string> SetAsideStoppedNode(const std::string& directory) {
-  if (std::ranges::none_of(kNodeFiles, [&directory](const char* name) { return storage::PathExists(directory + name); })) {
+  // RocksDB's own directory has a file IDENTITY too.
+  if (!storage::PathExists(directory + kDatabaseFolder) && !storage::PathExists(directory + "/NODE")) {
     return Status(Reason::kDirectoryMismatch, directory + " has no files of a node; give the directory that node.data_dir names");
   }
   FLOTILLA_RETURN_IF_ERROR(CheckOwner(directory, "set-aside"));
@@ -100,7 +101,8 @@ std::vector<std::string> SetAsideFolders::List() {
   std::error_code error;
   for (std::filesystem::directory_iterator entry(folder, error), end; !error && entry != end; entry.increment(error)) {
     const std::string name = entry->path().filename();
-    if (name.find_first_not_of("0123456789") == std::string::npos) paths.push_back(entry->path());
+    const bool numbered = name.find_first_not_of("0123456789") == std::string::npos;
+    if (numbered && storage::PathExists(entry->path().string() + kDatabaseFolder)) paths.push_back(entry->path());
   }
   // What an interrupted Delete has left.
   const Status deleted = DeletePath(folder + kOutgoingCopy);
@@ -115,7 +117,10 @@ Status SetAsideFolders::Read(const std::string& path, const Visitor& visit) {
 
 Status SetAsideFolders::Delete(const std::string& path) {
   const std::string outgoing = SetAsideFolderOf(directory_) + kOutgoingCopy;
-  FLOTILLA_RETURN_IF_ERROR(MovePath(path, outgoing));
+  FLOTILLA_RETURN_IF_ERROR(MovePath(path + kDatabaseFolder, outgoing));
+  for (const char* name : kNodeFiles) FLOTILLA_RETURN_IF_ERROR(DeletePath(path + name));
+  std::error_code not_empty;  // an operator's files stay
+  std::filesystem::remove(path, not_empty);
   return DeletePath(outgoing);
 }
 

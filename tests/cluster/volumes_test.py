@@ -1,9 +1,12 @@
 """An operator's mistakes with volumes: old snapshots, and empty, swapped or foreign ones. No node deletes the last copy of a record."""
 import json
+import re
 import shutil
 import subprocess
+import tempfile
 import unittest
 
+from flotilla.v1 import produce_pb2
 from nodes import PATIENCE_S, Cluster, daemon, wait_until
 from open_transactions import TransactionalProducer
 from operations import Operations
@@ -33,18 +36,24 @@ def numbers_in(directory):
 
 
 class VolumeScene(unittest.TestCase):
-    def start(self, nodes=3, **options):
+    def start(self, nodes=3, topic_settings=(), **options):
         self.cluster = self.enterContext(Cluster(nodes, **options))
         self.op = Operations(self.cluster)
-        self.flotilla("topic", "create", "orders", "-p", 1, "-r", nodes)
+        self.flotilla("topic", "create", "orders", "-p", 1, "-r", nodes, *(f"--set={setting}" for setting in topic_settings))
         self.produce(range(300))
         return self.cluster.all_nodes
 
     def flotilla(self, *arguments, typed=None):
         return said(run_cli("-b", self.cluster.addresses(), *arguments, typed=typed))
 
-    def produce(self, numbers):
-        self.flotilla("produce", "orders", typed="".join(f"{number}\n" for number in numbers))
+    def produce(self, numbers, topic="orders"):
+        """Without a producer id, whose allocation would change the metadata. Each record has its own key."""
+        records = [{"key": b"%d" % number, "value": b"%d" % number} for number in numbers]
+        for first in range(0, len(records), 100):
+            item = {"partition": 0, "batch": {"records": {"records": records[first:first + 100]}}}
+            request = produce_pb2.ProduceRequest(topic={"name": topic}, items=[item])
+            result = self.op.client().produce.Produce(request, timeout=PATIENCE_S).results[0]
+            self.assertFalse(result.HasField("error"), result.error)
 
     def consumed(self):
         return list(map(int, self.flotilla("consume", "orders", "--until-end").split()))
@@ -77,7 +86,7 @@ class VolumeScene(unittest.TestCase):
         node.wipe()
         shutil.copytree(snapshot, node.data_dir)
 
-    def lose_1000_records_on_two_nodes(self, restart_first=False):
+    def lose_1000_records_on_two_nodes(self, restart_first=False, meanwhile=lambda: None):
         """Nodes 1 and 2 run with 300 records. Node 3 is down, and has 1,300."""
         *restored, intact = self.cluster.nodes
         snapshots = [self.snapshot(node, 300) for node in restored]
@@ -86,6 +95,7 @@ class VolumeScene(unittest.TestCase):
                 node.kill()
             self.cluster.heal()
         self.produce(range(300, 1300))
+        meanwhile()
         self.snapshot(intact, 1300)
         for node in self.cluster.nodes:
             node.kill()
@@ -152,6 +162,39 @@ class RestoredMajorityTest(VolumeScene):
         self.start()
         self.assert_the_intact_node_keeps_its_records(self.lose_1000_records_on_two_nodes(restart_first=True))
 
+    def assert_no_snapshot_replaces_the_intact_log(self, setting):
+        intact = self.lose_1000_records_on_two_nodes()
+        end = int(stored_log(intact.data_dir)["LAST"])
+        self.produce(range(2000, 4000))
+        self.flotilla("topic", "alter", "orders", "--set", setting)
+        for node in self.cluster.nodes:
+            wait_until("its log starts after the intact one's end", lambda: int(stored_log(self.snapshot(node, 2300))["FIRST"]) > end + 1)
+        self.assert_the_intact_node_keeps_its_records(intact)
+
+    def test_compaction_does_not_hide_the_conflict(self):
+        self.start(topic_settings=["cleanup=compact"])
+        self.assert_no_snapshot_replaces_the_intact_log("compaction_lag_ms_max=1000")
+
+    def test_tiering_does_not_hide_the_conflict(self):
+        store = self.enterContext(tempfile.TemporaryDirectory())
+        self.start(topic_settings=["tiering=on", "local_retention_ms=0"], settings={"tier": {"location": store}})
+        self.assert_no_snapshot_replaces_the_intact_log("upload_interval_ms=1000")
+
+    def test_health_names_a_lost_partition_whose_group_id_was_given_again(self):
+        def create_a_topic():
+            self.flotilla("topic", "create", "late", "-p", 1)
+            self.produce(range(10), "late")
+            self.produce(range(10), "late")
+
+        self.start()
+        intact = self.lose_1000_records_on_two_nodes(meanwhile=create_a_topic)
+        self.flotilla("topic", "create", "other", "-p", 1)
+        self.flotilla("topic", "delete", "other", "--now", "--yes")
+        self.assertEqual(run_daemon("set-aside", intact.data_dir / "db").returncode, 1)
+        said(run_daemon("set-aside", intact.data_dir))
+        self.join(intact)
+        wait_until("health names both", lambda: re.search(r"the cluster lacks, in [^;]*orders/0 [^;]*late/0 ", self.problems()))
+
     @long_scene
     def test_a_replica_that_was_moved_while_its_node_was_away_is_kept(self):
         *_, spare = self.start(unused=1)
@@ -204,6 +247,15 @@ class OneVolumeTest(VolumeScene):
         wait_until("the redundant copy is deleted", lambda: not list((node.data_dir / "set-aside").iterdir()))
         self.wait_until_health_is_ok()
         self.assertEqual(self.consumed(), list(range(1300)))
+
+    def test_an_operators_file_in_a_redundant_copy_stays(self):
+        node = self.start()[2]
+        node.stop()
+        said(run_daemon("set-aside", node.data_dir))
+        copy = node.data_dir / "set-aside" / "1"
+        (copy / "lost.jsonl").write_text("")
+        self.join(node)
+        wait_until("the node has deleted its own files", lambda: [path.name for path in copy.iterdir()] == ["lost.jsonl"])
 
     def test_a_copy_is_kept_if_compaction_prevents_the_comparison(self):
         node = self.start()[2]

@@ -1,5 +1,6 @@
 #include "server/broker/cluster/log_comparisons.h"
 
+#include <algorithm>
 #include <chrono>
 #include <map>
 #include <string>
@@ -21,11 +22,19 @@ Status MissingAtLeader(const internal::v1::CommittedEntry& entry) {
                           std::to_string(entry.index()) + ", which ends at offset " + std::to_string(entry.end_offset()));
 }
 
+Status NoLongerStored() { return Status(Reason::kOffsetOutOfRange, "the cluster has deleted the group's records up to there"); }
+
+Status NotComparable() { return Status(Reason::kTrimmed, "the leader has no readable record at the entry's last offset"); }
+
 }  // namespace
 
 LogComparisons::LogComparisons(const MemberContext& member, const storage::LogReader& store, raft::BlockingExecutor& readers)
     : member_(member), store_(store), readers_(readers) {
   member_.board.Register(this, &LogComparisons::Serve, {.name = kCompareLogs, .repeatable = true});
+}
+
+LogComparisons::~LogComparisons() {
+  for (const auto& [token, search] : searches_) member_.reads.Cancel(search.ticket);
 }
 
 void LogComparisons::Tick() {
@@ -58,9 +67,8 @@ void LogComparisons::AskLeaders() {
     const GroupId group{question.entry.group()};
     const NodeId leader = member_.leaders.Of(group).node;
     if (group != metadata::kMetadataGroup && !image.groups.Contains(group)) {
-      // Group ids are never reused, so one below the next id belonged to a topic that a user has deleted.
       const Status verdict =
-          group < image.next_group ? Status() : raft::Divergence("the cluster has no group " + std::to_string(group.value()));
+          group < image.next_group ? NoLongerStored() : raft::Divergence("the cluster has no group " + std::to_string(group.value()));
       member_.executor.Post([done = std::move(question.done), verdict] { done(verdict); });
     } else if (question.ask_at > member_.time.now() || image.FindNode(leader) == nullptr || asked_.contains(leader) ||
                by_leader[leader].size() == kComparedEntriesMax) {
@@ -89,14 +97,65 @@ void LogComparisons::OnAnswer(NodeId leader, std::vector<Question> asked, const 
     if (match == internal::v1::LOG_MATCH_CONTAINED) {
       question.done(Status());
     } else if (match == internal::v1::LOG_MATCH_TRIMMED) {
-      question.done(Status(Reason::kTrimmed, "the leader's log starts after the entry, so the two cannot be compared"));
+      OnTrimmed(std::move(question));
     } else if (match == internal::v1::LOG_MATCH_DIVERGED) {
       question.done(MissingAtLeader(question.entry));
     } else {
-      question.ask_at = member_.time.In(kCompareAgainAfter);
-      questions_.push_back(std::move(question));
+      AskAgainLater(std::move(question));
     }
   }
+}
+
+void LogComparisons::AskAgainLater(Question question) {
+  question.ask_at = member_.time.In(kCompareAgainAfter);
+  questions_.push_back(std::move(question));
+}
+
+void LogComparisons::OnTrimmed(Question question) {
+  const Offset end{question.entry.end_offset()};
+  if (end == Offset{0} || !KeepsTrimmedRecords(member_.image(), GroupId{question.entry.group()})) return question.done(NoLongerStored());
+  Probe({.question = std::move(question), .low = Offset{0}, .high = end, .probe = end - 1});
+}
+
+void LogComparisons::Probe(Search search) {
+  const metadata::PartitionKey* key = member_.image().groups.Find(GroupId{search.question.entry.group()});
+  if (key == nullptr) return search.question.done(NoLongerStored());
+  const ReadCall call{.partition = *key,
+                      .start = search.probe,
+                      .max_bytes = 1,
+                      .deadline = member_.time.In(limits::kPeerCallTimeout),
+                      .isolation = IsolationLevel::kReadUncommitted};
+  const Caller self{.principal = "", .address = "", .deadline = member_.time.clock().Now() + limits::kPeerCallTimeout};
+  search.ticket = member_.reads.Fetch(call, self, ++last_token_, *this);
+  searches_.emplace(last_token_, std::move(search));
+}
+
+void LogComparisons::OnRead(uint64_t token, ReadAnswer answer) {
+  Search search = std::move(searches_.extract(token).mapped());
+  const Question& question = search.question;
+  const Offset end{question.entry.end_offset()};
+  const Reason reason = answer.status.reason();
+  const partition::FetchResult& result = answer.result;
+  if (reason == Reason::kOffsetOutOfRange) {
+    if (search.probe + 1 == end) return question.done(NoLongerStored());
+    search.low = search.probe + 1;
+  } else if (reason == Reason::kObjectDamaged || RefusalOf(answer.status) == Refusal::kTopicNotFound) {
+    return question.done(NotComparable());
+  } else if (!answer.status.ok() || (result.batches.empty() && result.next_offset <= search.probe)) {
+    return AskAgainLater(std::move(search.question));
+  } else if ((result.batches.empty() ? result.next_offset : result.batches.front().base_offset) >= search.high) {
+    search.high = search.probe;
+  } else if (result.batches.empty()) {
+    search.low = result.next_offset;
+  } else {
+    const partition::FetchedBatch& batch = result.batches.front();
+    if (batch.leader_epoch > Term{question.entry.term()}) return question.done(MissingAtLeader(question.entry));
+    search.low = std::max(search.probe + 1, batch.base_offset + batch.record_count);
+    if (search.low >= end) return question.done(Status());
+  }
+  if (search.low >= search.high) return question.done(NotComparable());
+  search.probe = search.low + (search.high - search.low) / 2;
+  Probe(std::move(search));
 }
 
 // --- Answering

@@ -8,6 +8,7 @@
 
 #include <functional>
 #include <list>
+#include <map>
 #include <optional>
 #include <set>
 #include <vector>
@@ -17,14 +18,18 @@
 
 namespace flotilla::broker {
 
-class LogComparisons final : public CallService {
+class LogComparisons final : public CallService, private ReadSink {
  public:
-  // Called once, in a later task, however long a leader takes to appear. OK: the leader's log contains the entry, or the topic was
-  // deleted. raft::IsDivergence: it does not. TRIMMED: it starts after the entry, so nobody can tell.
+  // Called once, in a later task, however long a leader takes to appear.
+  //   OK                   the leader has the entry
+  //   raft::IsDivergence   it has another one, or none
+  //   OFFSET_OUT_OF_RANGE  the group's records up to there have expired, or its topic was deleted
+  //   TRIMMED              compaction has removed the records that would tell, or they cannot be read
   using Done = std::function<void(const Status&)>;
 
   // References outlive this.
   LogComparisons(const MemberContext& member, const storage::LogReader& store, raft::BlockingExecutor& readers);
+  ~LogComparisons() override;
 
   void Compare(const internal::v1::CommittedEntry& entry, Done done);
   // Compares the stored replica, up to the commit index that it has stored now. Any other error: the replica cannot be read.
@@ -37,6 +42,15 @@ class LogComparisons final : public CallService {
     Done done;
     raft::Tick ask_at = 0;
   };
+  // The leader's log starts after the entry, but compacted and tiered records keep their leader epochs. A binary search looks for a
+  // record below the entry's end offset whose epoch is later than the entry's term.
+  struct Search {
+    Question question;
+    Offset low;  // it is in [low, high), if there is one
+    Offset high;
+    Offset probe;
+    uint64_t ticket = 0;
+  };
   // Another node's request. It waits until this node has confirmed that it leads the groups that seem to lack an entry.
   struct Request {
     PendingCall call;
@@ -46,6 +60,10 @@ class LogComparisons final : public CallService {
 
   void AskLeaders();
   void OnAnswer(NodeId leader, std::vector<Question> asked, const Result<std::string>& answer);
+  void AskAgainLater(Question question);
+  void OnTrimmed(Question question);
+  void Probe(Search search);
+  void OnRead(uint64_t token, ReadAnswer answer) override;
 
   void Serve(PendingCall call, const internal::v1::CompareLogsRequest& message);
   // False: a leadership is not confirmed yet.
@@ -54,8 +72,10 @@ class LogComparisons final : public CallService {
   const MemberContext member_;
   const storage::LogReader& store_;
   raft::BlockingExecutor& readers_;
-  std::vector<Question> questions_;  // not in flight
-  std::set<NodeId> asked_;           // each has one request in flight
+  std::vector<Question> questions_;      // not in flight
+  std::set<NodeId> asked_;               // each has one request in flight
+  std::map<uint64_t, Search> searches_;  // by the token of their fetch
+  uint64_t last_token_ = 0;
   std::list<Request> requests_;
 };
 

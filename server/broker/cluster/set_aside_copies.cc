@@ -5,10 +5,9 @@
 #include <algorithm>
 #include <chrono>
 #include <optional>
+#include <utility>
 
 #include "server/broker/replicas/committed_entry.h"
-#include "server/metadata/compacted_topics.h"
-#include "server/metadata/tiered_topics.h"
 
 namespace flotilla::broker {
 namespace {
@@ -21,18 +20,10 @@ std::string ListOfLogs(const std::map<GroupId, std::string>& logs) {
   std::string text;
   size_t count = 0;
   for (const auto& [group, name] : logs) {
-    if (count == kNamedLogsMax) return text + " and " + std::to_string(logs.size() - count) + " more";
+    if (count == kNamedLogsMax) return text + " and " + std::to_string(logs.size() - count) + " more, which the node's log names";
     text += (count++ == 0 ? "" : ", ") + name;
   }
   return text;
-}
-
-// Whether users can still read records that have left the log. Otherwise retention or a user has deleted them.
-bool KeepsTrimmedRecords(const metadata::Image& image, GroupId group) {
-  const metadata::PartitionKey* key = image.groups.Find(group);
-  const metadata::Topic* topic = key == nullptr ? nullptr : image.FindTopic(key->topic);
-  return topic != nullptr && topic->topic_namespace != metadata::kSystemNamespace &&
-         (metadata::IsCompacted(*topic) || metadata::IsTiered(*topic));
 }
 
 }  // namespace
@@ -87,11 +78,18 @@ void SetAsideCopies::OnRead(const std::string& path, const Status& status, const
 void SetAsideCopies::OnCompared(const std::string& path, GroupId group, const Status& contained) {
   const auto copy = copies_.find(path);
   if (copy == copies_.end()) return;
-  auto log = copy->second.pending.extract(group);
-  const bool trimmed = contained.reason() == Reason::kTrimmed;
-  if (trimmed ? KeepsTrimmedRecords(member_.image(), group) : !contained.ok()) {
+  Copy& found = copy->second;
+  auto log = found.pending.extract(group);
+  if (contained.reason() == Reason::kOffsetOutOfRange) {
+    found.expired.insert(std::move(log));
+  } else if (!contained.ok()) {
     LOG(WARNING) << "set_aside_data_kept path=" << path << " group=" << group << " reason=\"" << contained << '"';
-    (trimmed ? copy->second.unproven : copy->second.unique).insert(std::move(log));
+    (raft::IsDivergence(contained) ? found.unique : found.unproven).insert(std::move(log));
+  }
+  // Metadata that was rolled back gives group ids again, so the deleted records may be another topic's.
+  if (found.unique.contains(metadata::kMetadataGroup)) {
+    for (const auto& [id, name] : found.expired) LOG(WARNING) << "set_aside_data_kept path=" << path << " group=" << id;
+    found.unique.merge(found.expired);
   }
   DeleteIfRedundant(path);
 }
@@ -118,16 +116,16 @@ std::vector<std::string> SetAsideCopies::Warnings() const {
     std::string text = "DATA_SET_ASIDE: " + path;
     if (!copy.obstacle.ok()) {
       text += " is kept: " + std::string(copy.obstacle.message());
-    } else if (!copy.unique.empty()) {
-      text += " has committed entries that the cluster lacks, in " + ListOfLogs(copy.unique);
-    } else if (!copy.pending.empty()) {
-      text += " is kept until the leaders of these logs confirm that they have its entries: " + ListOfLogs(copy.pending);
-    } else if (!copy.unproven.empty()) {
-      text += " is kept, because these logs were compacted or tiered since, and cannot be compared: " + ListOfLogs(copy.unproven) +
-              ". Delete it, unless a majority of the nodes has lost data";
-    } else {
+    } else if (copy.unique.empty() && copy.unproven.empty() && copy.pending.empty()) {
       text += " is being compared with the cluster";
     }
+    const char* separator = " ";
+    const auto add = [&](const char* finding, const LogNames& logs) {
+      if (!logs.empty()) text += std::exchange(separator, "; it ") + (finding + ListOfLogs(logs));
+    };
+    add("has committed entries that the cluster lacks, in ", copy.unique);
+    add("has logs that were compacted since, and cannot be compared: ", copy.unproven);
+    add("has logs that no leader has confirmed yet: ", copy.pending);
     warnings.push_back(text + ". To save its records, run flotillad export-log " + path + " --group GROUP");
   }
   return warnings;

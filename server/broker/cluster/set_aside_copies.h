@@ -28,11 +28,13 @@ class SetAsideCopies final : public CallService {
     std::string name;  // "orders/3 (group 12)"
     internal::v1::CommittedEntry last;
   };
+  using LogNames = std::map<GroupId, std::string>;
   struct Copy {
-    Status obstacle;                          // it cannot be read or deleted, or is another cluster's
-    std::map<GroupId, std::string> pending;   // the names of the logs that are being compared
-    std::map<GroupId, std::string> unique;    // and of those with entries that the cluster lacks
-    std::map<GroupId, std::string> unproven;  // and of those whose records the leader has compacted or tiered since
+    Status obstacle;    // it cannot be read or deleted, or is another cluster's
+    LogNames pending;   // are being compared
+    LogNames unique;    // have entries that the cluster lacks
+    LogNames unproven;  // cannot be compared
+    LogNames expired;   // the cluster has deleted the records of a group with this id
   };
 
   static Status ReadLogs(const storage::LogReader& logs, std::vector<Log>* out);

@@ -6,6 +6,7 @@
 #include <utility>
 #include <variant>
 
+#include "server/broker/replicas/committed_entry.h"
 #include "server/feature_levels.h"
 #include "server/metadata/compacted_topics.h"
 #include "server/metadata/config_schema.h"
@@ -21,6 +22,8 @@ namespace {
 constexpr raft::Tick kRetryTicks = 20;
 // 10 s from the node's start.
 constexpr raft::Tick kElectionDelayTicksMax = 200;
+// 10 s. A leader that needs this replica for its quorum cannot answer before the snapshot is installed.
+constexpr raft::Tick kSnapshotHeldTicksMax = 200;
 constexpr size_t kStoppedMax = 10;
 
 GroupId GroupOf(const metadata::PartitionAction& action) {
@@ -163,6 +166,11 @@ void Replicas::Tick() {
     if (retry.at <= around_.time.now()) due.push_back(group);
   }
   for (const GroupId group : due) Look(group);
+  for (const auto& [group, held] : held_) {
+    if (held.release_at > around_.time.now()) continue;
+    LOG(WARNING) << "snapshot_not_compared group=" << group << " reason=\"the leader has not answered\"";
+    ReleaseSnapshot(group);
+  }
 }
 
 void Replicas::Receive(raft::PeerMessage message) {
@@ -172,7 +180,34 @@ void Replicas::Receive(raft::PeerMessage message) {
       return vote != nullptr && vote->pre_vote && one.group != metadata::kMetadataGroup;
     });
   }
+  std::erase_if(message.chunks, [this](const raft::SnapshotChunk& chunk) { return Hold(chunk); });
   around_.host.Receive(std::move(message));
+}
+
+// In other topics, retention has deleted what is below the leader's log start.
+bool Replicas::Hold(const raft::SnapshotChunk& chunk) {
+  const raft::RaftCore* core = around_.host.Find(chunk.group);
+  if (core == nullptr || core->commit() == LogIndex{0} || !begun() || !KeepsTrimmedRecords(*image_, chunk.group)) return false;
+  HeldSnapshot& held = held_[chunk.group];
+  if (held.release_at == raft::kNever) {
+    if (held.commit == core->commit() || chunk.meta.anchor.last.index <= core->commit()) return false;
+    held = {.commit = core->commit(), .release_at = around_.time.now() + kSnapshotHeldTicksMax, .chunks = {}};
+    around_.compare(chunk.group, [this, group = chunk.group, self = core->self(), commit = held.commit](const Status& contained) {
+      if (!held_.contains(group) || held_.at(group).commit != commit || held_.at(group).release_at == raft::kNever) return;
+      StopIfDiverged(group, self, contained);
+      ReleaseSnapshot(group);
+    });
+  }
+  held.chunks.push_back(chunk);
+  return true;
+}
+
+void Replicas::ReleaseSnapshot(GroupId group) {
+  HeldSnapshot& held = held_.at(group);
+  held.release_at = raft::kNever;
+  for (raft::SnapshotChunk& chunk : std::exchange(held.chunks, {})) {
+    around_.host.Receive({.from = chunk.from.node, .to = self_, .chunks = {std::move(chunk)}});
+  }
 }
 
 // --- Views
@@ -353,8 +388,8 @@ Status Replicas::CheckDispensable(GroupId group, ReplicaId here) {
 void Replicas::OnCompared(GroupId group, ReplicaId here, const Status& contained) {
   const auto found = dispensable_.find(group);
   if (found == dispensable_.end() || Here(group) != here) return;
-  // Raft would replace a replica behind the leader's log start too, and a damaged one is no copy. The move has shown the others whole.
-  found->second = contained.reason() == Reason::kTrimmed || IsDamage(contained) ? Status() : contained;
+  // The move has shown that the others are whole, so only a proven divergence keeps the replica.
+  found->second = raft::IsDivergence(contained) ? contained : Status();
   StopIfDiverged(group, here, contained);
   Look(group);
 }
@@ -450,6 +485,7 @@ void Replicas::Opened(GroupId group) {
 }
 
 void Replicas::Drop(GroupId group) {
+  held_.erase(group);
   const auto found = replicas_.find(group);
   if (found == replicas_.end()) return;
   if (found->second.open) {

@@ -112,11 +112,21 @@ class Replicas final : private raft::GroupSink, private partition::LeadershipLis
     bool open = false;  // else it is being made
     bool handing_over = false;
   };
+  // A snapshot replaces the log, so it waits for the comparison with the leader.
+  struct HeldSnapshot {
+    LogIndex commit;                       // of the log that is compared
+    raft::Tick release_at = raft::kNever;  // kNever: it was released
+    std::vector<raft::SnapshotChunk> chunks;
+  };
   // What has to be tried again.
   struct Retry {
     raft::Tick at = 0;
     Status problem;
   };
+
+  // False: the chunk may be delivered now.
+  bool Hold(const raft::SnapshotChunk& chunk);
+  void ReleaseSnapshot(GroupId group);
 
   // Looks at a group, and tries again later if not all could be done.
   void Look(GroupId group);
@@ -163,6 +173,7 @@ class Replicas final : private raft::GroupSink, private partition::LeadershipLis
   std::vector<std::unique_ptr<partition::Partition>> dropped_;
   std::set<GroupId> going_;  // being deleted
   std::map<GroupId, Retry> retries_;
+  std::map<GroupId, HeldSnapshot> held_;
   std::map<GroupId, Status> dispensable_;  // of the replicas that are no longer wanted here: what CheckDispensable has found so far
 };
 
