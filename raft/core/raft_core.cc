@@ -9,6 +9,9 @@
 namespace flotilla::raft {
 namespace {
 
+// Enough for two attempts.
+constexpr uint32_t kTimeoutsForOthersToElect = 6;
+
 // The configurations in a log, the one at its start first. A configuration that does not decode is damage: the fault.
 std::vector<std::pair<LogIndex, Configuration>> ConfigurationsOf(const storage::GroupState& state, Status* fault) {
   std::vector<std::pair<LogIndex, Configuration>> history;
@@ -132,10 +135,19 @@ void RaftCore::Step(Message message) {
   if (message.term > term() && !pre_vote) {
     BecomeFollower(message.term, kNoReplica);
   } else if (message.term < term() && !vote_request && !(vote_reply && vote_reply->pre_vote)) {
+    // After a restart, a leader that is older than what is committed here may lead a majority that was restored from snapshots. If this
+    // replica won the next election, that majority would stop for its divergence.
+    const auto let_others_elect = [&] {
+      if (follower_.pre_votes || message.term >= *log_.TermAt(commit_)) return;
+      if (role_ == Role::kPreCandidate) BecomeFollower(term(), kNoReplica);
+      follower_.election_deadline = now_ + Tick{options_.election_ticks} * kTimeoutsForOthersToElect;
+    };
     // Answered, not dropped: a leader of the past has to learn of the new term.
     if (std::holds_alternative<AppendRequest>(message.body) || std::holds_alternative<SnapshotInstall>(message.body)) {
       Send(message.from, AppendReply{});
+      let_others_elect();
     } else if (std::holds_alternative<Heartbeat>(message.body)) {
+      let_others_elect();
       Send(message.from, HeartbeatReply{.read_round = 0, .last = {}});
     } else if (const auto* read = std::get_if<ReadIndexRequest>(&message.body)) {
       Send(message.from, ReadIndexReply{.sequence = read->sequence, .ok = false, .index = {}});

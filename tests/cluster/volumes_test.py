@@ -21,10 +21,14 @@ def run_daemon(*arguments):
     return subprocess.run([daemon(), *map(str, arguments)], capture_output=True, text=True, timeout=3 * PATIENCE_S)
 
 
-def stored_log(directory, label="orders/0"):
-    """The row of dump-log, as {column: text}."""
+def stored_logs(directory):
+    """The rows of dump-log, as {label: {column: text}}."""
     header, *rows = (line.split("  ") for line in said(run_daemon("dump-log", directory)).splitlines())
-    return next(dict(zip(header, row)) for row in rows if row[1] == label)
+    return {row[1]: dict(zip(header, row)) for row in rows}
+
+
+def stored_log(directory, label="orders/0"):
+    return stored_logs(directory)[label]
 
 
 def export(directory, *options, label="orders/0"):
@@ -75,8 +79,9 @@ class VolumeScene(unittest.TestCase):
             wait_until("all its threads have stopped", lambda: is_frozen(node))
             shutil.copytree(node.data_dir, path)
             node.resume()
-            log = stored_log(path)
-            return log["OFFSETS"].endswith(f",{end})") and log["COMMIT"] == log["LAST"]
+            logs = stored_logs(path)
+            has_all = "orders/0" in logs and logs["orders/0"]["OFFSETS"].endswith(f",{end})")
+            return has_all and all(log["COMMIT"] == log["LAST"] for log in logs.values())
 
         wait_until(f"node {node.number} has stored its commit index", taken)
         return path
@@ -94,8 +99,8 @@ class VolumeScene(unittest.TestCase):
             for node in self.cluster.nodes:
                 node.kill()
             self.cluster.heal()
-        self.produce(range(300, 1300))
         meanwhile()
+        self.produce(range(300, 1300))
         self.snapshot(intact, 1300)
         for node in self.cluster.nodes:
             node.kill()
@@ -183,7 +188,6 @@ class RestoredMajorityTest(VolumeScene):
     def test_health_names_a_lost_partition_whose_group_id_was_given_again(self):
         def create_a_topic():
             self.flotilla("topic", "create", "late", "-p", 1)
-            self.produce(range(10), "late")
             self.produce(range(10), "late")
 
         self.start()

@@ -60,6 +60,17 @@ TEST(HostStorageTest, OnlyTheFirstElectionAfterARestartOfAllReplicasSkipsTerms) 
   EXPECT_LT(cluster.core(cluster.WaitForLeader()).term(), skipped_to + 10);
 }
 
+TEST(HostStorageTest, ARestartedReplicaLetsTheMajorityOfAnOlderLeaderElectFirst) {
+  storage::GroupState state{.group = kGroup, .hard_state = {.term = Term{7}, .commit = LogIndex{5}}};
+  state.bounds.start = state.bounds.end = {.last = {.term = Term{7}, .index = LogIndex{5}}};
+  state.snapshot = {.anchor = state.bounds.start, .configuration = EncodeConfiguration(HostCluster::VotersOf({1, 2, 3}))};
+  const CoreOptions options{.group = kGroup, .self = {.node = NodeId{3}, .incarnation = 1}};
+  RaftCore core(options, state, LogIndex{5}, Random(1), 0);
+  EXPECT_LT(core.NextDeadline(), 2 * options.election_ticks);
+  core.Step({.group = kGroup, .from = {.node = NodeId{1}, .incarnation = 1}, .to = options.self, .term = Term{2}, .body = Heartbeat{}});
+  EXPECT_GT(core.NextDeadline(), 4 * options.election_ticks);
+}
+
 TEST(HostStorageTest, TruncatedEntriesAreCounted) {
   HostCluster cluster(3);
   cluster.CreateEverywhere();
