@@ -142,6 +142,7 @@ class ProducerTest(TransactionScene):
         producer.end(commit=True)
         self.await_state(pb.TRANSACTION_STATE_COMPLETE_COMMIT)
         self.client.admin.UndeleteTopic(admin_pb2.UndeleteTopicRequest(topic={"name": self.topic}), timeout=TIMEOUT_S)
+        self.cluster.wait_for_metadata()
         self.assertEqual(self.client.values(self.topic), [b"a"])
 
     def test_a_purged_topic_needs_no_marker(self):

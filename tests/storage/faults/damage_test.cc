@@ -305,7 +305,7 @@ TEST_P(DamageTest, ARefusalSaysWhatToDo) {
   MakeWithWal();
   FlipBitInFile(LargestWal(), EndOf(LargestWal()) / 2);
   const Status refused = Open();
-  EXPECT_THAT(std::string(refused.message()), testing::HasSubstr("join"));
+  EXPECT_THAT(std::string(refused.message()), testing::HasSubstr("run `flotillad set-aside DATA_DIR`, which keeps the data"));
   EXPECT_TRUE(refused.Detail("file").has_value()) << refused;
 }
 
