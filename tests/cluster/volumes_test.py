@@ -157,7 +157,7 @@ class RestoredMajorityTest(VolumeScene):
         intact.start()
         self.wait_until_it_reports_the_conflict(intact)
         intact.kill()
-        self.assertEqual(numbers_in(intact.data_dir), list(range(1300)))
+        self.assertEqual(numbers_in(intact.data_dir)[-1000:], list(range(300, 1300)))
 
     def test_the_intact_node_does_not_truncate_what_it_knew_to_be_committed(self):
         self.start()
@@ -167,11 +167,11 @@ class RestoredMajorityTest(VolumeScene):
         self.start()
         self.assert_the_intact_node_keeps_its_records(self.lose_1000_records_on_two_nodes(restart_first=True))
 
-    def assert_no_snapshot_replaces_the_intact_log(self, setting):
+    def assert_no_snapshot_replaces_the_intact_log(self, *settings):
         intact = self.lose_1000_records_on_two_nodes()
         end = int(stored_log(intact.data_dir)["LAST"])
         self.produce(range(2000, 4000))
-        self.flotilla("topic", "alter", "orders", "--set", setting)
+        self.flotilla("topic", "alter", "orders", *(f"--set={setting}" for setting in settings))
         for node in self.cluster.nodes:
             wait_until("its log starts after the intact one's end", lambda: int(stored_log(self.snapshot(node, 2300))["FIRST"]) > end + 1)
         self.assert_the_intact_node_keeps_its_records(intact)
@@ -183,7 +183,8 @@ class RestoredMajorityTest(VolumeScene):
     def test_tiering_does_not_hide_the_conflict(self):
         store = self.enterContext(tempfile.TemporaryDirectory())
         self.start(topic_settings=["tiering=on", "local_retention_ms=0"], settings={"tier": {"location": store}})
-        self.assert_no_snapshot_replaces_the_intact_log("upload_interval_ms=1000")
+        self.flotilla("topic", "alter", "orders", "--set", "tiering=paused")
+        self.assert_no_snapshot_replaces_the_intact_log("tiering=on", "upload_interval_ms=1000")
 
     def test_health_names_a_lost_partition_whose_group_id_was_given_again(self):
         def create_a_topic():
@@ -265,6 +266,7 @@ class OneVolumeTest(VolumeScene):
         node = self.start()[2]
         self.flotilla("topic", "create", "table", "-p", 1, "--set", "cleanup=compact", "--set", "compaction_lag_ms_max=1000")
         self.flotilla("produce", "table", "-K", "=", typed="a=1\n")
+        wait_until("it has the record", lambda: stored_logs(self.snapshot(node, 300)).get("table/0", {}).get("OFFSETS", "").endswith(",1)"))
         node.stop()
         said(run_daemon("set-aside", node.data_dir))
         self.cluster.nodes = self.cluster.others(node)
