@@ -17,6 +17,9 @@ inline std::string Sha256(std::string_view bytes) { return Digest(Hash::kSha256,
 inline std::string HmacSha256(std::string_view key, std::string_view bytes) { return Hmac(Hash::kSha256, key, bytes); }
 // PBKDF2, of the size of one digest. Slow on purpose: about a millisecond for each thousand iterations.
 std::string StretchPassword(Hash hash, std::string_view password, std::string_view salt, uint32_t iterations);
+inline std::string StretchPassword(std::string_view password, std::string_view salt, uint32_t iterations) {
+  return StretchPassword(Hash::kSha256, password, salt, iterations);
+}
 // Constant-time comparison.
 bool SameSecret(std::string_view a, std::string_view b);
 // Cryptographically secure random bytes.
