@@ -63,6 +63,9 @@ inline constexpr Feature kIdentityProviders{9, "Identity providers and their use
 inline constexpr Feature kSchemaValidation{9, "The setting schema_validation."};
 inline constexpr Feature kKafkaBatches{9, "Compressed Kafka batches are stored as their producers sent them."};
 
+inline constexpr Feature kTokenRoles{10, "Each token of an identity provider has its own roles."};
+inline constexpr Feature kProviderClaims{10, "Required claims, and the other provider settings that came after 1.0.0."};
+
 // Every feature, ordered by level.
 inline constexpr std::array kAll = {kBase,
                                     kProduceConditions,
@@ -100,7 +103,9 @@ inline constexpr std::array kAll = {kBase,
                                     kTieredStorage,
                                     kIdentityProviders,
                                     kSchemaValidation,
-                                    kKafkaBatches};
+                                    kKafkaBatches,
+                                    kTokenRoles,
+                                    kProviderClaims};
 
 inline constexpr uint32_t kLowestLevel = kAll.front().level;
 inline constexpr uint32_t kHighestLevel = kAll.back().level;

@@ -20,7 +20,8 @@ constexpr Duration kCopyLogInterval = std::chrono::seconds(5);
 client::Result<client::ClientOptions> ProfileClusterOptions(Session& session, const std::string& name, const Profile& profile) {
   client::ClientOptions options{.brokers = profile.brokers, .call_timeout = session.timeout(), .tls = profile.tls};
   if (!profile.login.token.empty()) {
-    options.token_callback = std::bind_front(CurrentLoginToken, session.config_directory(), name, profile.login.token);
+    options.token_callback =
+        LoginToken{.directory = session.config_directory(), .profile = name, .first = profile.login, .cluster = options};
     return options;
   }
   options.api_key = profile.api_key;

@@ -5,6 +5,7 @@
 
 #include "client/cli/commands.h"
 #include "client/cli/profiles.h"
+#include "client/cli/secrets.h"
 #include "client/cli/security_calls.h"
 #include "client/text/text.h"
 #include "storage/base/text.h"
@@ -45,7 +46,7 @@ bool PauseForProvider(const Session& session, double seconds) {
   return !session.interrupted();
 }
 
-client::Result<oidc::Json> RunDeviceFlow(Session& session, const v1::SignInProvider& provider) {
+client::Result<oidc::Json> RunDeviceFlow(Session& session, const v1::SignInProvider& provider, const std::string& client_secret) {
   if (provider.device_authorization_endpoint().empty()) return SignInFailed("the provider has no device flow; use --token-file");
   const oidc::Http http = oidc::CurlHttp([&session] { return session.interrupted(); });
   // Keycloak requires PKCE in this flow too, if the client enforces it. Others ignore it.
@@ -53,13 +54,17 @@ client::Result<oidc::Json> RunDeviceFlow(Session& session, const v1::SignInProvi
   const flotilla::Result<oidc::Json> begun =
       oidc::PostForm(http, {.url = provider.device_authorization_endpoint(), .ca_certificates = provider.ca_certificates()},
                      {{"client_id", provider.client_id()},
+                      {"client_secret", client_secret},
                       {"scope", provider.scope()},
                       {"code_challenge", oidc::ToBase64Url(tls::Sha256(verifier))},
                       {"code_challenge_method", "S256"}});
   if (!begun.ok()) return SignInFailed(std::string(begun.status().message()));
   const oidc::Json& device = *begun;
-  const oidc::Json page = device[device["verification_uri_complete"].present() ? "verification_uri_complete" : "verification_uri"];
-  session.Prompt("open " + EscapeBytes(page.text()) + " and confirm the code " + EscapeBytes(device["user_code"].text()));
+  std::string page;
+  for (const char* name : {"verification_uri_complete", "verification_uri", "verification_url"}) {  // the last is Google's
+    if (page.empty()) page = device[name].text();
+  }
+  session.Prompt("open " + EscapeBytes(page) + " and confirm the code " + EscapeBytes(device["user_code"].text()));
 
   double interval_s = std::clamp(device["interval"].number().value_or(kDevicePollSeconds), 1.0, kDeviceCodeSecondsMax);
   std::string problem;
@@ -71,12 +76,13 @@ client::Result<oidc::Json> RunDeviceFlow(Session& session, const v1::SignInProvi
         oidc::PostForm(http, {.url = provider.token_endpoint(), .ca_certificates = provider.ca_certificates()},
                        {{"grant_type", "urn:ietf:params:oauth:grant-type:device_code"},
                         {"client_id", provider.client_id()},
+                        {"client_secret", client_secret},
                         {"code_verifier", verifier},
                         {"device_code", device["device_code"].text()}});
     if (tokens.ok()) return *tokens;
     const std::optional<std::string> code = tokens.status().Detail("error");
     if (code && code != "authorization_pending" && code != "slow_down") return SignInFailed(std::string(tokens.status().message()));
-    if (code == "slow_down") interval_s += kDevicePollSeconds;
+    if (code != "authorization_pending") interval_s += kDevicePollSeconds;
     problem = code ? "" : "; the last attempt: " + std::string(tokens.status().message());
   }
   return SignInFailed("the code was not confirmed in time" + problem);
@@ -116,21 +122,31 @@ client::Error SaveLogin(const Session& session, const std::string& name, const S
   });
 }
 
-int LogIn(Session& session, const std::string& provider_name) {
+struct LoginOptions {
+  std::string provider;
+  std::string client_secret_file;
+};
+
+int LogIn(Session& session, const LoginOptions& options) {
+  const client::Result<std::string> secret =
+      options.client_secret_file.empty() ? std::string() : ReadSecretFile(session, options.client_secret_file);
+  if (!secret.ok()) return session.Fail(secret.error());
   const bool overridden = !session.options.api_key.empty() || !session.options.user.empty() || !session.options.token_file.empty();
   const client::Result<std::string> profile = FindLoginProfile(session);
   if (!profile.ok()) return session.Fail(profile.error());
-  const client::Result<v1::SignInProvider> provider = ChooseProvider(session, provider_name);
+  const client::Result<v1::SignInProvider> provider = ChooseProvider(session, options.provider);
   if (!provider.ok()) return session.Fail(provider.error());
-  const client::Result<oidc::Json> tokens = RunDeviceFlow(session, *provider);
+  const client::Result<oidc::Json> tokens = RunDeviceFlow(session, *provider, TrimSpace(*secret));
   if (!tokens.ok()) return session.interrupted() ? kExitInterrupted : session.Fail(tokens.error());
+  const client::Result<v1::GetIdentityResponse> identity = IdentityOfToken(session, oidc::JwtIn(*tokens));
+  if (!identity.ok()) return session.Fail(identity.error());
   const StoredLogin login{.token = oidc::JwtIn(*tokens),
                           .refresh_token = (*tokens)["refresh_token"].text(),
                           .token_endpoint = provider->token_endpoint(),
                           .client_id = provider->client_id(),
-                          .ca_certificates = provider->ca_certificates()};
-  const client::Result<v1::GetIdentityResponse> identity = IdentityOfToken(session, login.token);
-  if (!identity.ok()) return session.Fail(identity.error());
+                          .ca_certificates = provider->ca_certificates(),
+                          .client_secret = TrimSpace(*secret),
+                          .user = identity->user()};
   if (const client::Error error = SaveLogin(session, *profile, login); !error.ok()) return session.Fail(error);
   session.Say("logged in as " + identity->user() + "; the profile " + (profile->empty() ? kLoginProfile : *profile) + " has the login");
   if (login.refresh_token.empty())
@@ -151,10 +167,12 @@ int LogOut(Session& session) {
 }  // namespace
 
 void AddLoginCommands(Command app, Session& session) {
-  auto provider = std::make_shared<std::string>();
-  AddVerb(app, "login", "Sign in at the cluster's identity provider in a browser, and keep the login in the profile", session,
-          [&session, provider] { return LogIn(session, *provider); })
-      .AddOption("PROVIDER", *provider, "Name of the provider; default: the only one");
+  auto options = std::make_shared<LoginOptions>();
+  const Command login = AddVerb(app, "login", "Sign in at the cluster's identity provider in a browser, and keep the login in the profile",
+                                session, [&session, options] { return LogIn(session, *options); });
+  login.AddOption("PROVIDER", options->provider, "Name of the provider; default: the only one");
+  login.AddOption("--client-secret-file", options->client_secret_file, "The client's secret, if the provider requires one; default: none")
+      .ValueName("FILE");
   AddVerb(app, "logout", "Remove the login from the profile", session, [&session] { return LogOut(session); });
 }
 

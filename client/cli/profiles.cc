@@ -36,7 +36,9 @@ std::vector<std::pair<const char*, std::string*>> TextsOfProfile(Profile& profil
           {"login_refresh_token", &profile.login.refresh_token},
           {"login_token_endpoint", &profile.login.token_endpoint},
           {"login_client_id", &profile.login.client_id},
-          {"login_ca", &profile.login.ca_certificates}};
+          {"login_ca", &profile.login.ca_certificates},
+          {"login_client_secret", &profile.login.client_secret},
+          {"login_user", &profile.login.user}};
 }
 
 // Throws what the JSON library throws.
@@ -73,9 +75,7 @@ void FillFromProfile(const std::string& directory, const std::string& name, cons
   const bool names_a_certificate = !options.tls.cert_file.empty() || !options.tls.key_file.empty();
   const bool anonymous =
       !names_a_certificate && options.api_key.empty() && options.user.empty() && options.token_file.empty() && !options.token_callback;
-  if (anonymous && !profile.login.token.empty()) {
-    options.token_callback = std::bind_front(CurrentLoginToken, directory, name, profile.login.token);
-  } else if (anonymous) {
+  if (anonymous && profile.login.token.empty()) {
     options.api_key = profile.api_key;
     options.user = profile.user;
     options.token_file = profile.token_file;
@@ -88,6 +88,10 @@ void FillFromProfile(const std::string& directory, const std::string& name, cons
   if (options.brokers.empty()) options.brokers = profile.brokers;
   if (options.tls.ca_file.empty()) options.tls.ca_file = profile.tls.ca_file;
   if (options.tls.server_name == tls::kNodeName) options.tls.server_name = profile.tls.server_name;
+  if (anonymous && !profile.login.token.empty()) {
+    options.token_callback = LoginToken{
+        .directory = directory, .profile = name, .first = profile.login, .cluster = {.brokers = options.brokers, .tls = options.tls}};
+  }
 }
 
 client::Error SaveProfiles(const std::string& directory, const Profiles& profiles) {

@@ -20,6 +20,8 @@ struct StoredLogin {
   std::string token_endpoint;
   std::string client_id;
   std::string ca_certificates;
+  std::string client_secret = {};
+  std::string user = {};  // empty in a login of 1.0.0
 };
 
 struct Profile {

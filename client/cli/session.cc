@@ -20,12 +20,14 @@ constexpr Duration kDefaultTimeout = std::chrono::seconds(30);
 // Where lines stay, one now and then is enough.
 constexpr Duration kProgressEvery = std::chrono::seconds(5);
 
-// A usage error quotes arguments, and may end up in a log.
-std::string WithoutJwts(std::string text) {
-  constexpr size_t kJwtBytesMin = 40;
-  for (size_t at = text.find("eyJ"); at != std::string::npos; at = text.find("eyJ", at + 1)) {
-    const size_t size = std::min(text.find_first_of(" '\";", at), text.size()) - at;
-    if (size >= kJwtBytesMin) text.replace(at, size, "(a token)");
+// An error quotes arguments, and may end up in a log. A secret is often given where the name of its file belongs.
+std::string WithoutSecrets(std::string text) {
+  constexpr size_t kSecretBytesMin = 40;
+  for (const char* start : {"eyJ", "flk_", "flt_"}) {
+    for (size_t at = text.find(start); at != std::string::npos; at = text.find(start, at + 1)) {
+      const size_t size = std::min(text.find_first_of(" '\";", at), text.size()) - at;
+      if (size >= kSecretBytesMin) text.replace(at, size, "(a token)");
+    }
   }
   return text;
 }
@@ -159,22 +161,21 @@ int Session::Fail(const client::Error& error) {
     return kExitInterrupted;
   }
   const std::string hint = HintFor(error);
+  const std::string message = WithoutSecrets(std::string(error.message()));
   if (json()) {
-    nlohmann::ordered_json object = {{"code", client::CodeName(error.code())},
-                                     {"reason", std::string(error.reason())},
-                                     {"message", std::string(error.message())},
-                                     {"hint", hint}};
+    nlohmann::ordered_json object = {
+        {"code", client::CodeName(error.code())}, {"reason", std::string(error.reason())}, {"message", message}, {"hint", hint}};
     for (const auto& [key, value] : error.metadata()) object["metadata"][key] = value;
     around_.err << object.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) << std::endl;
   } else {
-    around_.err << "error: " << error.message() << " [" << error.reason() << "]" << std::endl;
+    around_.err << "error: " << message << " [" << error.reason() << "]" << std::endl;
     if (!hint.empty()) around_.err << "hint: " << hint << std::endl;
   }
   return ExitCodeOf(error);
 }
 
 int Session::FailUsage(const std::string& message) {
-  return Fail(client::Error(client::ErrorCode::kInvalidArgument, "USAGE", client::Retry::kNever, WithoutJwts(message)));
+  return Fail(client::Error(client::ErrorCode::kInvalidArgument, "USAGE", client::Retry::kNever, message));
 }
 
 void Session::PrintJson(const google::protobuf::Message& message) {

@@ -2,12 +2,15 @@
 
 #include <utility>
 
-#include "client/cli/profiles.h"
+#include "flotilla/v1/security.pb.h"
 #include "storage/oidc/curl_http.h"
 #include "storage/oidc/jwt.h"
 
 namespace flotilla::cli {
 namespace {
+
+// Other commands wait for the lock on the profiles meanwhile.
+constexpr Duration kTokenCheckTimeout = std::chrono::seconds(10);
 
 // The part of its lifetime that the token has left; at most 0 once it has expired.
 double LifetimeLeft(const std::string& token) {
@@ -25,54 +28,89 @@ client::Error LoginEnded(const std::string& profile, const std::string& cause) {
                        "the login of the profile " + profile + " has ended: " + cause + "; run flotilla login");
 }
 
+client::Error RefreshFailed(const std::string& cause) {
+  return client::Error(client::ErrorCode::kUnavailable, "PROVIDER_UNREACHABLE", client::Retry::kSafe,
+                       "the login cannot be refreshed: " + cause);
+}
+
 std::pair<std::string, std::string> IssuerAndSubject(const std::string& token) {
   const flotilla::Result<oidc::Jwt> jwt = oidc::ParseJwt(token);
   if (!jwt.ok()) return {};
   return {jwt->claims["iss"].text(), jwt->claims["sub"].text()};
 }
 
+bool IsSameUser(const StoredLogin& a, const StoredLogin& b) {
+  return a.user.empty() || b.user.empty() ? IssuerAndSubject(a.token) == IssuerAndSubject(b.token) : a.user == b.user;
+}
+
 bool IsFresh(const StoredLogin& login) { return LifetimeLeft(login.token) > (login.refresh_token.empty() ? 0 : 0.5); }
 
-client::Error Refresh(const std::string& profile, StoredLogin& login) {
+// Only the cluster knows which claims name the user. Returns why `refreshed` cannot replace `login`, or "".
+client::Result<std::string> ObjectionTo(StoredLogin& refreshed, const StoredLogin& login, client::ClientOptions cluster) {
+  cluster.call_timeout = kTokenCheckTimeout;
+  v1::ExplainTokenRequest request;
+  request.set_provider_token(refreshed.token);
+  v1::ExplainTokenResponse response;
+  if (client::Error error = client::Client(cluster).Call(request, &response); !error.ok()) return error;
+  for (const v1::TokenCheck& check : response.checks()) {
+    if (!check.passed()) return check.detail();
+    if (check.name() == "user") refreshed.user = check.detail();
+  }
+  return IsSameUser(refreshed, login) ? "" : "it is a token of another user, " + refreshed.user;
+}
+
+// Keeps a rotated refresh token even if it fails.
+client::Error Refresh(const LoginToken& source, StoredLogin& login) {
   if (IsFresh(login)) return {};
-  if (login.refresh_token.empty()) return LoginEnded(profile, "there is no valid token and no refresh token");
+  if (login.refresh_token.empty()) return LoginEnded(source.profile, "there is no valid token and no refresh token");
   const flotilla::Result<oidc::Json> response =
       oidc::PostForm(oidc::CurlHttp([] { return false; }), {.url = login.token_endpoint, .ca_certificates = login.ca_certificates},
-                     {{"grant_type", "refresh_token"}, {"client_id", login.client_id}, {"refresh_token", login.refresh_token}});
+                     {{"grant_type", "refresh_token"},
+                      {"client_id", login.client_id},
+                      {"client_secret", login.client_secret},
+                      {"refresh_token", login.refresh_token}});
   if (!response.ok()) {
     const std::string cause(response.status().message());
-    if (response.status().Detail("error")) return LoginEnded(profile, cause);
-    return client::Error(client::ErrorCode::kUnavailable, "PROVIDER_UNREACHABLE", client::Retry::kSafe,
-                         "the login cannot be refreshed: " + cause);
+    return response.status().Detail("error") ? LoginEnded(source.profile, cause) : RefreshFailed(cause);
   }
-  login.token = oidc::JwtIn(*response);
   if (const std::string rotated = (*response)["refresh_token"].text(); !rotated.empty()) login.refresh_token = rotated;
+  StoredLogin refreshed = login;
+  refreshed.token = oidc::JwtIn(*response);
+  const client::Result<std::string> objection = ObjectionTo(refreshed, login, source.cluster);
+  if (!objection.ok()) return RefreshFailed(std::string(objection.error().message()));
+  if (!objection->empty()) {
+    return LoginEnded(source.profile,
+                      ((*response)["id_token"].present() ? "the refreshed token is not accepted: "
+                                                         : "the provider returned no ID token, and its access token cannot replace one: ") +
+                          *objection);
+  }
+  login = std::move(refreshed);
   return {};
 }
 
-client::Result<std::string> RefreshedToken(const std::string& directory, const std::string& profile) {
-  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const Profiles loaded, LoadProfiles(directory));
-  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const Profile found, loaded.Find(profile));
-  if (IsFresh(found.login)) return found.login.token;
+client::Result<StoredLogin> CurrentLogin(const LoginToken& source) {
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const Profiles loaded, LoadProfiles(source.directory));
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const Profile found, loaded.Find(source.profile));
+  StoredLogin login = found.login;
+  if (IsFresh(login)) return login;
   // Under the lock, because a provider may end the session if a refresh token is used twice.
-  std::string token = found.login.token;
-  const client::Error error = ChangeProfiles(directory, [&](Profiles& profiles) {
-    if (!profiles.by_name.contains(profile)) return profiles.Find(profile).error();
-    StoredLogin& login = profiles.by_name.at(profile).login;
-    client::Error refreshed = Refresh(profile, login);
-    token = login.token;
-    return refreshed;
+  client::Error refreshed;
+  const client::Error saved = ChangeProfiles(source.directory, [&](Profiles& profiles) {
+    if (!profiles.by_name.contains(source.profile)) return profiles.Find(source.profile).error();
+    refreshed = Refresh(source, profiles.by_name.at(source.profile).login);
+    login = profiles.by_name.at(source.profile).login;
+    return client::Error();
   });
-  if (error.ok() || LifetimeLeft(token) > 0) return token;
-  return error;
+  if ((saved.ok() && refreshed.ok()) || LifetimeLeft(login.token) > 0) return login;
+  return refreshed.ok() ? saved : refreshed;
 }
 
 }  // namespace
 
-client::Result<std::string> CurrentLoginToken(const std::string& directory, const std::string& profile, const std::string& first_token) {
-  FLOTILLA_ASSIGN_OR_RETURN_ERROR(std::string token, RefreshedToken(directory, profile));
-  if (IssuerAndSubject(token) != IssuerAndSubject(first_token)) return LoginEnded(profile, "another user has logged in");
-  return token;
+client::Result<std::string> LoginToken::operator()() const {
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const StoredLogin login, CurrentLogin(*this));
+  if (!IsSameUser(login, first)) return LoginEnded(profile, "another user has logged in");
+  return login.token;
 }
 
 }  // namespace flotilla::cli

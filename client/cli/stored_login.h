@@ -3,12 +3,20 @@
 
 #include <string>
 
-#include "client/cpp/error.h"
+#include "client/cli/profiles.h"
 
 namespace flotilla::cli {
 
-// The profile's JWT. After half of its lifetime it is refreshed at the provider, and saved. Fails once the profile has the login of another
-// user than that of `first_token`, so that a running command keeps its identity. Any thread.
-client::Result<std::string> CurrentLoginToken(const std::string& directory, const std::string& profile, const std::string& first_token);
+// A token callback. Any thread.
+struct LoginToken {
+  // The profile's JWT. After half of its lifetime it is refreshed at the provider, and saved if the cluster accepts it as the same user.
+  // Fails once the profile has the login of another user than `first`, so that a running command keeps its identity.
+  client::Result<std::string> operator()() const;
+
+  std::string directory;
+  std::string profile;
+  StoredLogin first;
+  client::ClientOptions cluster;  // without credentials
+};
 
 }  // namespace flotilla::cli

@@ -79,12 +79,21 @@ identityProviders: {}
 #  corp: # an OpenID Connect provider
 #    issuer: https://login.example.org
 #    audience: flotilla
-#    roles: [{group: Data Platform, role: readers}] # the group "*" matches all users
+#    roles: [{group: Data Platform, role: readers}] # the group "*" matches all users; or add prefix: true
 #    # Optional:
+#    requireRole: true # admits only tokens with a group that has a role
+#    require: {hd: [example.org]} # admits only tokens with one of these values in each claim
+#    otherAudiences: []
+#    boundTokens: refuse # or accept
 #    nameClaim: sub
+#    fallbackNameClaim: ""
+#    identityClaim: sub
 #    groupsClaim: groups
+#    groupsSeparator: ""
 #    clientId: "" # the public client with which the console and the CLI sign people in
 #    scope: "" # needs clientId; default: openid profile email
+#    prompt: "" # needs clientId
+#    keysUrl: "" # default: the issuer's
 #    caCertificates: "" # PEM, to verify the provider's TLS certificate; default: the public CAs
 #    keys: "" # a JSON Web Key Set of public keys, as text; default: the nodes fetch it from the issuer
 

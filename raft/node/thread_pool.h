@@ -14,8 +14,8 @@ namespace flotilla::raft {
 
 class ThreadPool final : public Executor {
  public:
-  // Starts the threads. `name` is what tools show, up to 15 characters of it.
-  ThreadPool(const std::string& name, size_t threads);
+  // Starts `threads`. Work that finds them all busy starts another, up to `threads_max`. Tools show 15 characters of `name`.
+  ThreadPool(const std::string& name, size_t threads, size_t threads_max = 0);
   ~ThreadPool() override { Stop(); }
 
   // Waits for the work that is running, and drops the rest. May be called again, not by the work itself.
@@ -23,14 +23,18 @@ class ThreadPool final : public Executor {
   void Post(std::function<void()> work) override;
 
  private:
+  void StartThread() FLOTILLA_REQUIRES(mutex_);
   // Empty: the pool stops.
   std::function<void()> Take();
 
+  const std::string name_;
+  const size_t threads_max_;
   Mutex mutex_;
   ConditionVariable posted_;
   std::deque<std::function<void()>> queue_ FLOTILLA_GUARDED_BY(mutex_);
   bool stopping_ FLOTILLA_GUARDED_BY(mutex_) = false;
-  std::vector<std::thread> threads_;
+  size_t idle_ FLOTILLA_GUARDED_BY(mutex_) = 0;
+  std::vector<std::thread> threads_ FLOTILLA_GUARDED_BY(mutex_);
 };
 
 }  // namespace flotilla::raft

@@ -12,7 +12,7 @@ class CallContext;
 namespace flotilla::broker {
 
 struct Caller {
-  // The user, as the first node found it: security::kNobody for a client that is none. Empty: the node itself.
+  // As the first node found it (security/permission.h): security::kNobody for a client that is none. Empty: the node itself.
   std::string principal;
   // Where the call came from, for logs.
   std::string address;

@@ -11,6 +11,7 @@
 
 #include "deploy/service/http/http_server.h"
 #include "raft/node/thread_executor.h"
+#include "raft/node/thread_pool.h"
 #include "server/broker/wiring/broker.h"
 #include "server/daemon/admin_reset.h"
 #include "server/daemon/descriptors.h"
@@ -30,6 +31,7 @@
 #include "server/rpc/credentials.h"
 #include "server/rpc/peer/peer_network.h"
 #include "server/rpc/peer/peer_server.h"
+#include "server/security/limits.h"
 #include "storage/base/random.h"
 #include "storage/oidc/curl_http.h"
 #include "storage/rocks/posix_file.h"
@@ -114,7 +116,7 @@ class RunningNode final : public Daemon {
   raft::ThreadExecutor readers_{"readers"};
   raft::ThreadExecutor workers_{"workers"};
   raft::ThreadExecutor passwords_{"passwords"};
-  raft::ThreadExecutor providers_{"providers"};
+  raft::ThreadPool providers_{"providers", 0, security::limits::kProviderRequestsMax};
   std::atomic<bool> providers_stopping_ = false;
   std::unique_ptr<storage::RocksStore> store_;
   std::optional<FailureNote> failure_note_;  // once the directory is open
@@ -160,7 +162,6 @@ Status RunningNode::Open(const std::function<void(const std::string&)>& progress
   readers_.Start();
   workers_.Start();
   passwords_.Start();
-  providers_.Start();
   FLOTILLA_RETURN_IF_ERROR(StartBroker());
   progress("starting: opening the ports");
   return StartServers();

@@ -176,7 +176,7 @@ Result<AccessImport> ParseAccessImport(const v1::ImportAccessRequest& request, c
 Result<ImportPlan> PlanAccessImport(const AccessImport& request, const std::string& caller, const metadata::Image& image) {
   FLOTILLA_RETURN_IF_ERROR(metadata::CheckLevel("ImportAccess", feature::kAccessExport.level, image));
   for (const Subject& subject : request.subjects) {
-    if (!ProviderNameOf(subject.name()).empty()) FLOTILLA_RETURN_IF_ERROR(CheckProvidersSupported(image));
+    if (!ProviderNameOf(subject.name()).empty()) FLOTILLA_RETURN_IF_ERROR(CheckProviderSupported(image, {}));
     for (const SubjectGrant& grant : subject.grants()) FLOTILLA_RETURN_IF_ERROR(CheckGrantSupported(grant, image));
   }
   ImportPlan plan;

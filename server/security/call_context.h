@@ -72,8 +72,8 @@ class CallContext {
  public:
   virtual ~CallContext() = default;
 
-  // The user whose grants apply. For a gateway's call that is its client's user.
-  virtual std::string user() const { return {}; }
+  // Whose grants apply; see permission.h. For a gateway's call that is its client.
+  virtual std::string principal() const { return {}; }
   // The address of the gateway's client. Returns nullopt unless a gateway calls.
   virtual std::optional<std::string> client_address() const { return std::nullopt; }
   // Authenticates the caller. Called once, before the methods below. UNAUTHENTICATED, QUOTA_EXCEEDED (connections); NO_LEADER while the

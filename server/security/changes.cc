@@ -214,7 +214,7 @@ ChangeAccess ChangeOf(const v1::UpdateAuthRequest& request, const std::string& c
   return Once(request, [wanted = request.settings(), caller](const Image& image, const Context&) -> Result<Records> {
     FLOTILLA_RETURN_IF_ERROR(CheckSettings(wanted));
     if (wanted.mode() == v1::AUTH_MODE_ON && !IsAdministrator(image, caller)) {
-      return Refuse(Refusal::kNoAdministrator, "the caller, " + Quoted(caller) +
+      return Refuse(Refusal::kNoAdministrator, "the caller, " + Quoted(UserOf(caller)) +
                                                    ", is no administrator and would be locked out; make one with `flotilla user create "
                                                    "admin --admin --key`, and retry with that key");
     }

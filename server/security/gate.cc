@@ -48,7 +48,7 @@ class Gate::OpenCall final : public CallContext {
     const Shared<Image> image = gate_.options_.image();
     Result<Identity> identity = image == nullptr ? Result<Identity>(NoUsersYet(call_info_)) : Identify(*image, call_info_);
     if (identity.ok() && identity->token && identity->token->until_ms <= gate_.clock_.WallMillis()) identity = TokenEnded();
-    if (identity.ok() && identity->user == kNode && (rule_ == nullptr || !rule_->Has(kForNodes))) {
+    if (identity.ok() && identity->principal == kNode && (rule_ == nullptr || !rule_->Has(kForNodes))) {
       identity = Refuse(Refusal::kUnauthenticated, "a node's certificate only allows describing and draining nodes; call as a user");
     }
     stranger_ = identity.status();
@@ -56,18 +56,22 @@ class Gate::OpenCall final : public CallContext {
     Result<std::optional<GatewayClient>> client = ParseGatewayClient(call_info_.impersonation);
     invalid_metadata_ = client.status();
     if (client.ok()) client_ = *std::move(client);
-    principal_ = {.user = impersonates() ? client_->user : identity_.user, .address = client_ ? client_->address : call_info_.address};
+    caller_ = {.principal = impersonates() ? client_->user : identity_.principal,
+               .address = client_ ? client_->address : call_info_.address};
+    if (impersonates() && image != nullptr) {
+      if (const Result<std::string> named = IdentifyGatewayClient(*image, *client_); named.ok()) caller_.principal = *named;
+    }
     const MutexLock lock(mutex_);
     if (image != nullptr) identified_as_of_ = image->version;
   }
   ~OpenCall() override {
     if (pause_) gate_.pauses_.erase(*pause_);
-    if (entered_) gate_.quotas_.Leave(principal_.user, principal_.address);
+    if (entered_) gate_.quotas_.Leave(caller_.user(), caller_.address);
   }
   OpenCall(const OpenCall&) = delete;
   OpenCall& operator=(const OpenCall&) = delete;
 
-  std::string user() const override { return principal_.user; }
+  std::string principal() const override { return caller_.principal; }
   std::optional<std::string> client_address() const override { return client_ ? std::optional(client_->address) : std::nullopt; }
 
   Status Admit() override {
@@ -80,9 +84,9 @@ class Gate::OpenCall final : public CallContext {
     if (image == nullptr && client_) return Refuse(Refusal::kNotInitialized, "this node is in no cluster yet, and knows no users");
     if (image == nullptr) return needs_identity() ? stranger_ : Status();
     FLOTILLA_RETURN_IF_ERROR(Check(*image, {}));
-    if (rule_->Has(kIdentity) && principal_.user == kNobody) return impersonates() ? AnonymousClient() : stranger_;
+    if (rule_->Has(kIdentity) && caller_.principal == kNobody) return impersonates() ? AnonymousClient() : stranger_;
     if (rule_->Has(kUnthrottled) || (!InUse(*image) && !rule_->Has(kStream))) return {};
-    FLOTILLA_RETURN_IF_ERROR(gate_.quotas_.Enter(UserQuotaOf(*image, principal_.user), principal_.address));
+    FLOTILLA_RETURN_IF_ERROR(gate_.quotas_.Enter(UserQuotaOf(*image, caller_.user()), caller_.address));
     entered_ = true;
     return {};
   }
@@ -109,7 +113,7 @@ class Gate::OpenCall final : public CallContext {
     // Only this node knows the caller's certificate.
     v1::UpdateAuthRequest update;
     if (rule_->call != "SecurityService/UpdateAuth" || !update.ParseFromArray(request.data(), static_cast<int>(request.size()))) return {};
-    return CheckCallerStaysMapped(*image, call_info_, identity_.user, update);
+    return CheckCallerStaysMapped(*image, call_info_, identity_.principal, update);
   }
 
   Status AuthorizeTopic(Action action, const NamedTopic& topic) override {
@@ -191,13 +195,15 @@ class Gate::OpenCall final : public CallContext {
 
   void Ended(const Status& status) override {
     if (!change_ || (!change_->audited && !InUse(*gate_.options_.image()))) return;
-    Tell(v1::AUDIT_KIND_CHANGE, principal_, change_->text, status);
+    Tell(v1::AUDIT_KIND_CHANGE, caller_, change_->text, status);
   }
 
  private:
-  // A user at an address, as quotas and the audit log see it.
-  struct Principal {
-    std::string user;
+  struct Caller {
+    // As quotas and the audit log see it.
+    std::string_view user() const { return UserOf(principal); }
+
+    std::string principal;
     std::string address;
   };
   struct Change {
@@ -215,13 +221,13 @@ class Gate::OpenCall final : public CallContext {
     }
     if (client_) FLOTILLA_RETURN_IF_ERROR(CheckImpersonation(image, *client_, identified));
     if (rule_->Has(kOpen)) return {};
-    if (principal_.user == kNode) return Enforce(image, principal_, identified, {});
-    if (!impersonates()) return Enforce(image, principal_, identified, needs);
-    if (principal_.user != kNobody) return Enforce(image, principal_, {}, needs);
+    if (caller_.principal == kNode) return Enforce(image, caller_, identified, {});
+    if (!impersonates()) return Enforce(image, caller_, identified, needs);
+    if (caller_.principal != kNobody) return Enforce(image, caller_, {}, needs);
     // The gateway's certificate does not stand in for its client's identity.
     const Status anonymous = AnonymousClient();
-    if (gate_.options_.demands_identity) return Refused(image, principal_, std::string(anonymous.message()), anonymous);
-    return Enforce(image, principal_, anonymous, needs);
+    if (gate_.options_.demands_identity) return Refused(image, caller_, std::string(anonymous.message()), anonymous);
+    return Enforce(image, caller_, anonymous, needs);
   }
 
   // Checks that the peer may call for this client, and then that the client's login is still valid.
@@ -236,22 +242,22 @@ class Gate::OpenCall final : public CallContext {
     }
     // A denial is audited with the peer's own user and address, because its metadata is not trusted.
     FLOTILLA_RETURN_IF_ERROR(Enforce(image, peer(), identified, {NeedToImpersonate(client.user)}));
-    if (const Status valid = CheckGatewayClient(image, client); !valid.ok()) {
-      return Refused(image, principal_, std::string(valid.message()), valid);
-    }
+    const Result<std::string> named = IdentifyGatewayClient(image, client);
+    if (!named.ok()) return Refused(image, caller_, std::string(named.status().message()), named.status());
+    if (impersonates() && *named != caller_.principal) return NotKnownYet();  // the call began before this node knew the login
     const MutexLock lock(mutex_);
     impersonation_checked_as_of_ = image.version;
     return {};
   }
 
   // Applies the auth mode to the result of authentication and to `needs`.
-  Status Enforce(const Image& image, const Principal& who, const Status& identified, const std::vector<Need>& needs) {
+  Status Enforce(const Image& image, const Caller& who, const Status& identified, const std::vector<Need>& needs) {
     if (ModeOf(image) == Mode::kOff) return {};
     Status refusal = identified;
     std::string lacking(refusal.message());
     for (const Need& need : needs) {
       if (!refusal.ok()) break;
-      refusal = Permit(image, who.user, need);
+      refusal = Permit(image, who.principal, need);
       if (!refusal.ok()) lacking = Describe(need);
     }
     if (refusal.ok()) return {};
@@ -264,9 +270,9 @@ class Gate::OpenCall final : public CallContext {
   // Whether the call has the grants of a gateway's client instead of the peer's.
   bool impersonates() const { return client_ && !client_->user.empty(); }
   // The other end of the connection.
-  Principal peer() const { return {.user = identity_.user, .address = call_info_.address}; }
+  Caller peer() const { return {.principal = identity_.principal, .address = call_info_.address}; }
 
-  Status Refused(const Image& image, const Principal& who, const std::string& lacking, const Status& refusal) {
+  Status Refused(const Image& image, const Caller& who, const std::string& lacking, const Status& refusal) {
     if (InUse(image)) Tell(v1::AUDIT_KIND_REFUSED, who, lacking, refusal);
     return call_info_.authorization.empty() && call_info_.certificate.empty() ? refusal : gate_.Final(refusal);
   }
@@ -280,15 +286,16 @@ class Gate::OpenCall final : public CallContext {
     const MutexLock lock(mutex_);
     if (identified_as_of_ == image.version) return {};
     FLOTILLA_ASSIGN_OR_RETURN(const Identity again, Identify(image, call_info_));
-    if (again.user != identity_.user) return Refuse(Refusal::kUnauthenticated, "the certificate now maps to another user; call again");
+    if (again.principal != identity_.principal)
+      return Refuse(Refusal::kUnauthenticated, "the certificate now maps to another user; call again");
     identified_as_of_ = image.version;
     return {};
   }
 
-  void Tell(v1::AuditKind kind, const Principal& who, const std::string& detail, const Status& outcome) {
+  void Tell(v1::AuditKind kind, const Caller& who, const std::string& detail, const Status& outcome) {
     v1::AuditEvent event;
     event.set_kind(kind);
-    event.set_user(who.user);
+    event.set_user(std::string(who.user()));
     event.set_address(std::string(HostOf(who.address)));
     event.set_call(std::string(rule_->call));
     event.set_detail(detail);
@@ -300,7 +307,7 @@ class Gate::OpenCall final : public CallContext {
   std::optional<UserQuota> allowance() const {
     const Shared<Image> image = rule_->Has(kUnthrottled) ? nullptr : gate_.options_.image();
     if (image == nullptr || !InUse(*image)) return std::nullopt;
-    return UserQuotaOf(*image, principal_.user);
+    return UserQuotaOf(*image, caller_.user());
   }
   // The longest wait among the rates that this call counts for.
   std::pair<Duration, Limit> Wait(const UserQuota& who) {
@@ -312,18 +319,18 @@ class Gate::OpenCall final : public CallContext {
   void Slowed(Duration pause) {
     if (pause == Duration::zero()) return;
     slowed_ += pause.count();
-    gate_.quotas_.RecordThrottleTime(principal_.user, pause);
+    gate_.quotas_.RecordThrottleTime(caller_.user(), pause);
   }
 
   Gate& gate_;
   const CallInfo call_info_;
   const Rule* const rule_;
   // As of the call's beginning.
-  Identity identity_{.user = std::string(kNobody)};
+  Identity identity_{.principal = std::string(kNobody)};
   Status stranger_;  // why authentication failed
   Status invalid_metadata_;
   std::optional<GatewayClient> client_;  // set if a gateway calls; identity_ is the gateway's then
-  Principal principal_;                  // the gateway's client, or else the peer
+  Caller caller_;                        // the gateway's client, or else the peer
   bool entered_ = false;
   std::optional<Change> change_;
   std::atomic<bool> told_of_stranger_{false};

@@ -38,8 +38,9 @@ Result<Identity> ByBearer(const metadata::Image& image, std::string_view bearer)
         "the metadata `authorization` holds neither an API key (flk_...) nor a token (flt_...); send \"Bearer \" and all of it");
   }
   if (const Subject* user = FindUser(image, name)) {
-    if (KeyOf(bearer, *user) != nullptr) return Identity{.user = user->name()};
-    if (std::optional<Token> token = TokenOf(bearer, *user)) return Identity{.user = user->name(), .token = std::move(token)};
+    if (KeyOf(bearer, *user) != nullptr) return Identity{.principal = user->name()};
+    if (const std::optional<Token> token = TokenOf(bearer, *user))
+      return Identity{.principal = PrincipalOf(*user, token->roles), .token = token};
   }
   return Stranger("this API key or token is not, or no longer, one of user " + Quoted(name) + "; get a new key, or log in again");
 }
@@ -68,8 +69,8 @@ bool IsNodeCertificate(const std::vector<std::string>& names) {
 }
 
 Result<Identity> ByCertificate(const metadata::Image& image, const std::vector<std::string>& names) {
-  if (IsNodeCertificate(names)) return Identity{.user = std::string(kNode)};
-  if (const Subject* user = UserOfCertificate(image, names)) return Identity{.user = user->name()};
+  if (IsNodeCertificate(names)) return Identity{.principal = std::string(kNode)};
+  if (const Subject* user = UserOfCertificate(image, names)) return Identity{.principal = user->name()};
   return Stranger("the certificate " + Quoted(names.front()) +
                   " maps to no user; an administrator can create one with `flotilla user create`");
 }

@@ -14,7 +14,7 @@
 namespace flotilla::security {
 
 struct Identity {
-  std::string user;                 // or kNode
+  std::string principal;            // or kNode
   std::optional<Token> token = {};  // set if the caller used a token; its expiry is not checked here
 };
 

@@ -9,13 +9,14 @@
 #include "server/errors/refusal.h"
 #include "server/feature_levels.h"
 #include "server/security/limits.h"
-#include "server/security/secrets.h"
 #include "storage/base/base64.h"
 #include "storage/base/text.h"
 #include "storage/tls/digests.h"
 
 namespace flotilla::security {
 namespace {
+
+constexpr char kProviderCredential[] = "provider:";
 
 Status InvalidMetadata(std::string_view key, const std::string& problem) {
   return WrongField(key, "the call metadata " + std::string(key) + " " + problem);
@@ -40,9 +41,9 @@ std::string ShortDigest(std::string_view bytes) {
   return ToBase64(tls::Sha256(bytes).substr(0, kDigestBytes));
 }
 
-bool HasCredential(const metadata::Image& image, const Subject& user, std::string_view id) {
+bool HasCredential(const metadata::Image& image, const Subject& user, std::string_view id, RoleSet roles) {
   if (std::any_of(user.keys().begin(), user.keys().end(), [id](const auto& key) { return KeyCredentialId(key) == id; })) return true;
-  return (!TokenKeyOf(user).empty() && TokenCredentialId(user) == id) || CertificateCredentialId(image, user) == id;
+  return (!TokenKeyOf(user).empty() && TokenCredentialId(user, roles) == id) || CertificateCredentialId(image, user) == id;
 }
 
 }  // namespace
@@ -76,18 +77,22 @@ Need NeedToImpersonate(std::string_view user) {
   return {.action = Action::kImpersonate, .kind = Kind::kUser, .name = std::string(user)};
 }
 
-Status CheckGatewayClient(const metadata::Image& image, const GatewayClient& client) {
-  if (client.user.empty() || client.user == kNobody) return {};
+Result<std::string> IdentifyGatewayClient(const metadata::Image& image, const GatewayClient& client) {
+  if (client.user.empty() || client.user == kNobody) return client.user;
   const Subject* user = FindUser(image, client.user);
-  if (user != nullptr && (client.credential_id.empty() || HasCredential(image, *user, client.credential_id))) return {};
+  const std::string_view id = client.credential_id;
+  const bool has_roles = id.starts_with(kProviderCredential) && id.find('.') != std::string_view::npos;
+  const RoleSet roles = DecodeRoles(has_roles ? id.substr(id.find('.') + 1) : "");
+  if (user != nullptr && (id.empty() || HasCredential(image, *user, id, roles))) return PrincipalOf(*user, roles);
   return Refuse(Refusal::kUnauthenticated, "user " + Quoted(client.user) + " or its credential no longer exists; log in again");
 }
 
 std::string KeyCredentialId(const metadata::record::HashedKey& key) { return "key:" + key.key_id(); }
 
 // Every new password gets a new salt.
-std::string TokenCredentialId(const Subject& user) {
-  if (user.has_login()) return "provider:" + ShortDigest(user.login().token_key());
+std::string TokenCredentialId(const Subject& user, RoleSet roles) {
+  if (roles) return kProviderCredential + ShortDigest(user.login().token_key() + PrincipalOf(user, roles)) + "." + EncodeRoles(roles);
+  if (user.has_login()) return kProviderCredential + ShortDigest(user.login().token_key());
   return "password:" + ShortDigest(user.password().salt() + user.password().sha512().salt());
 }
 

@@ -7,6 +7,7 @@
 
 #include "server/security/call_context.h"
 #include "server/security/permission.h"
+#include "server/security/secrets.h"
 
 namespace flotilla::security {
 
@@ -24,13 +25,13 @@ Result<std::optional<GatewayClient>> ParseGatewayClient(const ImpersonationMetad
 Status CheckImpersonationSupported(const metadata::Image& image);
 // The permission that a gateway needs to call for `user`, which may be kNobody or empty.
 Need NeedToImpersonate(std::string_view user);
-// UNAUTHENTICATED: the client's user or credential no longer exists.
-Status CheckGatewayClient(const metadata::Image& image, const GatewayClient& client);
+// Returns the client's principal. UNAUTHENTICATED: its user or credential no longer exists.
+Result<std::string> IdentifyGatewayClient(const metadata::Image& image, const GatewayClient& client);
 
 // Credential ids name the credential that a client logged in with. They reveal no secret.
 std::string KeyCredentialId(const metadata::record::HashedKey& key);
 // Of the password, or the login at a provider, that the user's tokens are issued for. `user` has one.
-std::string TokenCredentialId(const Subject& user);
+std::string TokenCredentialId(const Subject& user, RoleSet roles = {});
 // Changes when the user is created again, and when the certificate rules change.
 std::string CertificateCredentialId(const metadata::Image& image, const Subject& user);
 

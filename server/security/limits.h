@@ -72,8 +72,15 @@ static_assert(kAccessSettingsBytesMax + 32 * flotilla::limits::kKiB <= flotilla:
 inline constexpr size_t kProviderNameBytesMax = 32;
 inline constexpr size_t kProviderSettingBytesMax = 512;
 inline constexpr size_t kRoleRulesMax = 200;
-// Logins create no user beyond this, so that an administrator can still create users and roles.
+inline constexpr size_t kRequiredClaimsMax = 200;
+inline constexpr size_t kOtherAudiencesMax = 16;
+// The roles of all tokens of one user: the bits of a RoleSet. A login that exceeds it ends the user's other sessions.
+inline constexpr size_t kTokenRolesMax = 64;
+static_assert(kRolesMax <= kTokenRolesMax);
+// Beyond this a first login evicts other users of providers, so that an administrator can still create users and roles.
 inline constexpr size_t kSubjectsByLoginMax = kSubjectsMax - 1'000;
+// An eviction scans all subjects, so it frees several rows.
+inline constexpr size_t kEvictedUsers = 100;
 // A provider's user without grants or a quota is deleted this long after its last login, which is recorded once a day.
 inline constexpr int64_t kProviderUserIdleMs = 30 * kDayMs;
 static_assert(kProviderUserIdleMs > kTokenLifetimeMsMax + kDayMs, "no valid token loses its user");
@@ -83,8 +90,10 @@ inline constexpr int64_t kNotBeforeLeewayMs = 60'000;
 inline constexpr Duration kKeyRefreshEvery = std::chrono::minutes(5);
 inline constexpr Duration kKeyRetryEvery = std::chrono::seconds(10);
 inline constexpr Duration kKeyDemandEvery = std::chrono::seconds(3);
-// Authorization codes and refresh tokens that a node has in flight. It redeems them one at a time.
+// Authorization codes and refresh tokens that a node has in flight at one provider.
 inline constexpr size_t kProviderGrantsMax = 8;
+// Each provider may also have a fetch of its keys and a SetProvider in flight.
+inline constexpr size_t kProviderRequestsMax = kProvidersMax * (kProviderGrantsMax + 2);
 
 // A user may exceed its rate by kBurst before it is throttled, and by kPauseMax more before its requests are rejected.
 inline constexpr Duration kBurst = std::chrono::seconds(1);

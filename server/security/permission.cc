@@ -93,12 +93,25 @@ void Consult(const Subject* subject, const Need& need, Allowing allowing, Verdic
   }
 }
 
-Verdict JudgeByGrants(const Image& image, const Subject& user, const Need& need, Allowing allowing) {
+// Visits the names of the subjects whose grants apply: the user, its roles, and "*". None if there is no such user.
+void ForEachSubject(const Image& image, std::string_view principal, const auto& visit) {
+  const Subject* user = FindUser(image, UserOf(principal));
+  if (user == nullptr) return;
+  visit(user->name());
+  std::string_view token_roles = principal.substr(user->name().size());
+  if (token_roles.empty()) std::for_each(user->roles().begin(), user->roles().end(), visit);
+  while (token_roles.size() > 1) {
+    const std::string_view role = token_roles.substr(1, token_roles.find(kPrincipalSeparator, 1) - 1);
+    visit(role);
+    token_roles.remove_prefix(role.size() + 1);
+  }
+  visit(kEverybody);
+}
+
+Verdict JudgeByGrants(const Image& image, std::string_view principal, const Need& need, Allowing allowing) {
   Verdict verdict{.allowed = need.kind == Kind::kUser && need.action == Action::kDescribe && need.extent == Extent::kOne &&
-                             need.name == user.name()};
-  Consult(&user, need, allowing, &verdict);
-  for (const std::string& role : user.roles()) Consult(FindSubject(image, role), need, allowing, &verdict);
-  Consult(FindSubject(image, kEverybody), need, allowing, &verdict);
+                             need.name == UserOf(principal)};
+  ForEachSubject(image, principal, [&](std::string_view name) { Consult(FindSubject(image, name), need, allowing, &verdict); });
   return verdict;
 }
 
@@ -112,14 +125,14 @@ const metadata::Topic* DeadLetterTopicOf(const Image& image, const Need& need) {
 
 // Whether the user may read all topics in `dead_letters_of`. A source may be a dead-letter topic itself, and then its sources count in
 // turn.
-bool MayReadAllSources(const Image& image, const Subject& user, const metadata::Topic& dead_letters) {
+bool MayReadAllSources(const Image& image, std::string_view principal, const metadata::Topic& dead_letters) {
   std::set<const metadata::Topic*> level = {&dead_letters};
   for (size_t depth = 0; depth < kDeadLetterChainMax && !level.empty(); ++depth) {
     for (const metadata::Topic* topic : std::exchange(level, {})) {
       for (const std::string& source : metadata::DeadLetterSources(*topic)) {
         const Need read{.action = Action::kRead, .kind = Kind::kTopic, .name = source};
         const metadata::Topic* further = DeadLetterTopicOf(image, read);
-        const Verdict verdict = JudgeByGrants(image, user, read, further == nullptr ? Allowing::kAnyGrant : Allowing::kExactName);
+        const Verdict verdict = JudgeByGrants(image, principal, read, further == nullptr ? Allowing::kAnyGrant : Allowing::kExactName);
         if (verdict.allowed) continue;
         if (further == nullptr || verdict.grant != nullptr) return false;
         level.insert(further);
@@ -130,11 +143,12 @@ bool MayReadAllSources(const Image& image, const Subject& user, const metadata::
 }
 
 // Dead letters are copies of the sources' records, so a grant on a prefix that happens to match the topic does not allow reading it.
-Verdict JudgeDeadLetterTopic(const Image& image, const Subject& user, const Need& need, const metadata::Topic& topic) {
-  const Verdict own = JudgeByGrants(image, user, need, need.action == Action::kRead ? Allowing::kExactName : Allowing::kAnyGrant);
+Verdict JudgeDeadLetterTopic(const Image& image, std::string_view principal, const Need& need, const metadata::Topic& topic) {
+  const Verdict own = JudgeByGrants(image, principal, need, need.action == Action::kRead ? Allowing::kExactName : Allowing::kAnyGrant);
   if (own.grant != nullptr) return own;
-  const Verdict read = JudgeByGrants(image, user, {.action = Action::kRead, .kind = Kind::kTopic, .name = need.name}, Allowing::kExactName);
-  return {.allowed = read.grant == nullptr && MayReadAllSources(image, user, topic)};
+  const Verdict read =
+      JudgeByGrants(image, principal, {.action = Action::kRead, .kind = Kind::kTopic, .name = need.name}, Allowing::kExactName);
+  return {.allowed = read.grant == nullptr && MayReadAllSources(image, principal, topic)};
 }
 
 // Whether both images have the same dead-letter topics with the same sources.
@@ -169,13 +183,14 @@ bool IsTopicName(const Image& image, std::string_view name) {
 }
 
 // Whether a grant would allow it if there were no denials.
-bool HasAllowingGrant(const Image& image, const Subject& user, const Need& need) {
-  const auto allows = [&](std::string_view name) {
+bool HasAllowingGrant(const Image& image, std::string_view principal, const Need& need) {
+  const auto allows = [&need](const SubjectGrant& grant) { return !grant.deny() && Applies(grant, need); };
+  bool found = false;
+  ForEachSubject(image, principal, [&](std::string_view name) {
     const Subject* subject = FindSubject(image, name);
-    return subject != nullptr && std::any_of(subject->grants().begin(), subject->grants().end(),
-                                             [&need](const SubjectGrant& grant) { return !grant.deny() && Applies(grant, need); });
-  };
-  return allows(user.name()) || allows(kEverybody) || std::any_of(user.roles().begin(), user.roles().end(), allows);
+    found = found || (subject != nullptr && std::any_of(subject->grants().begin(), subject->grants().end(), allows));
+  });
+  return found;
 }
 
 bool MaySeeDenial(const Image& image, std::string_view caller, const SubjectGrant& denial) {
@@ -238,18 +253,18 @@ const Subject* FindSubject(const Image& image, std::string_view name) {
 
 const Subject* FindUser(const Image& image, std::string_view name) { return IsUser(name) ? FindSubject(image, name) : nullptr; }
 
-Verdict Judge(const Image& image, std::string_view user, const Need& need) {
-  const Subject* own = FindUser(image, user);
-  if (own == nullptr) return {};
-  if (const metadata::Topic* topic = DeadLetterTopicOf(image, need)) return JudgeDeadLetterTopic(image, *own, need, *topic);
-  const Verdict verdict = JudgeByGrants(image, *own, need, Allowing::kAnyGrant);
+Verdict Judge(const Image& image, std::string_view principal, const Need& need) {
+  if (FindUser(image, UserOf(principal)) == nullptr) return {};
+  if (const metadata::Topic* topic = DeadLetterTopicOf(image, need)) return JudgeDeadLetterTopic(image, principal, need, *topic);
+  const Verdict verdict = JudgeByGrants(image, principal, need, Allowing::kAnyGrant);
   if (verdict.allowed || IsFinal(verdict) || need.kafka.on_cluster == Action::kNone) return verdict;
-  const Verdict on_cluster = JudgeByGrants(image, *own, {.kafka = {.operation = need.kafka.on_cluster}}, Allowing::kAnyGrant);
+  const Verdict on_cluster = JudgeByGrants(image, principal, {.kafka = {.operation = need.kafka.on_cluster}}, Allowing::kAnyGrant);
   return on_cluster.allowed ? on_cluster : verdict;
 }
 
-Status Permit(const Image& image, std::string_view user, const Need& need) {
-  if (Judge(image, user, need).allowed) return {};
+Status Permit(const Image& image, std::string_view principal, const Need& need) {
+  if (Judge(image, principal, need).allowed) return {};
+  const std::string_view user = UserOf(principal);
   if (FindUser(image, user) == nullptr) {
     return Refuse(Refusal::kUnauthenticated, "the caller is no user of this cluster; use an API key, a password or a user's certificate");
   }
@@ -261,46 +276,42 @@ Status Permit(const Image& image, std::string_view user, const Need& need) {
       .With("resource_kind", NameOf(need.kind));
 }
 
-bool Sees(const Image& image, std::string_view user, Kind kind, std::string_view name) {
-  if (user.empty() || ModeOf(image) != Mode::kOn) return true;
+bool Sees(const Image& image, std::string_view principal, Kind kind, std::string_view name) {
+  if (principal.empty() || ModeOf(image) != Mode::kOn) return true;
   const KafkaNeed kafka{.on_cluster = kind == Kind::kUser || kind == Kind::kGroup ? Action::kDescribe : Action::kNone};
-  return Judge(image, user, {.action = Action::kDescribe, .kind = kind, .name = std::string(name), .kafka = kafka}).allowed;
+  return Judge(image, principal, {.action = Action::kDescribe, .kind = kind, .name = std::string(name), .kafka = kafka}).allowed;
 }
 
-bool Sees(const Image& image, std::string_view user, const metadata::Topic& topic) {
-  if (topic.topic_namespace == metadata::kSystemNamespace) return Sees(image, user, Kind::kCluster, "");
-  return Sees(image, user, Kind::kTopic, NameInGrants(topic));
+bool Sees(const Image& image, std::string_view principal, const metadata::Topic& topic) {
+  if (topic.topic_namespace == metadata::kSystemNamespace) return Sees(image, principal, Kind::kCluster, "");
+  return Sees(image, principal, Kind::kTopic, NameInGrants(topic));
 }
 
-bool SameGrants(const Image& a, const Image& b, std::string_view user) {
-  if (user.empty() || (ModeOf(a) != Mode::kOn && ModeOf(b) != Mode::kOn)) return true;
-  const auto same = [&a, &b](std::string_view subject) { return FindSubject(a, subject) == FindSubject(b, subject); };
-  const Subject* own = FindUser(a, user);
-  return ModeOf(a) == ModeOf(b) && same(user) && same(kEverybody) && SameDeadLetterTopics(a, b) &&
-         (own == nullptr || std::all_of(own->roles().begin(), own->roles().end(), same));
+bool SameGrants(const Image& a, const Image& b, std::string_view principal) {
+  if (principal.empty() || (ModeOf(a) != Mode::kOn && ModeOf(b) != Mode::kOn)) return true;
+  bool same = ModeOf(a) == ModeOf(b) && FindUser(a, UserOf(principal)) == FindUser(b, UserOf(principal)) && SameDeadLetterTopics(a, b);
+  ForEachSubject(a, principal, [&](std::string_view name) { same = same && FindSubject(a, name) == FindSubject(b, name); });
+  return same;
 }
 
-bool IsAdministrator(const Image& image, std::string_view user) {
-  return Judge(image, user, {.action = Action::kAdmin, .kind = Kind::kCluster}).allowed;
+bool IsAdministrator(const Image& image, std::string_view principal) {
+  return Judge(image, principal, {.action = Action::kAdmin, .kind = Kind::kCluster}).allowed;
 }
 
 bool Inherits(const Subject& user, std::string_view subject) {
   return subject == user.name() || subject == kEverybody || std::count(user.roles().begin(), user.roles().end(), subject) != 0;
 }
 
-std::vector<const SubjectGrant*> VisibleGrantsOf(const Image& image, std::string_view user) {
-  const Subject* own = FindUser(image, user);
-  if (own == nullptr) return {};
-  std::vector<const Subject*> subjects = {own};
-  for (const std::string& role : own->roles()) subjects.push_back(FindSubject(image, role));
-  subjects.push_back(FindSubject(image, kEverybody));
+std::vector<const SubjectGrant*> VisibleGrantsOf(const Image& image, std::string_view principal) {
+  std::vector<const Subject*> subjects;
+  ForEachSubject(image, principal, [&](std::string_view name) { subjects.push_back(FindSubject(image, name)); });
   std::erase(subjects, nullptr);
 
   std::vector<const SubjectGrant*> grants;
   std::set<std::tuple<Need, bool, bool>> listed;
   for (const Subject* subject : subjects) {
     for (const SubjectGrant& grant : subject->grants()) {
-      if (grant.deny() && !MaySeeDenial(image, user, grant)) continue;
+      if (grant.deny() && !MaySeeDenial(image, principal, grant)) continue;
       if (listed.insert(KeyOf(grant)).second) grants.push_back(&grant);
     }
   }
@@ -368,10 +379,10 @@ std::string Describe(const Need& need) {
   return NameOf(need.action) + (configs ? " the settings of " : " ") + ResourceText(need);
 }
 
-std::string Explain(const Image& image, std::string_view user, const Need& need, std::string_view caller) {
+std::string Explain(const Image& image, std::string_view principal, const Need& need, std::string_view caller) {
   constexpr char kNoGrant[] = "no grant of the user, of its roles or of \"*\" allows it";
-  const Verdict verdict = Judge(image, user, need);
-  const std::string head = "user " + Quoted(user) + (verdict.allowed ? " may " : " may not ") + Describe(need) + ": ";
+  const Verdict verdict = Judge(image, principal, need);
+  const std::string head = "user " + Quoted(UserOf(principal)) + (verdict.allowed ? " may " : " may not ") + Describe(need) + ": ";
   if (verdict.grant == nullptr && DeadLetterTopicOf(image, need) != nullptr) {
     if (verdict.allowed) return head + "it is a dead-letter topic, and the user may read all topics in its setting dead_letters_of";
     if (Sees(image, caller, Kind::kTopic, need.name)) {
@@ -382,7 +393,7 @@ std::string Explain(const Image& image, std::string_view user, const Need& need,
   if (verdict.grant == nullptr) return head + (verdict.allowed ? "every user may describe itself" : kNoGrant);
   if (!verdict.allowed && !MaySeeDenial(image, caller, *verdict.grant)) {
     // A denial that changes nothing is not mentioned: its name could be found by trying prefixes.
-    const bool decides = HasAllowingGrant(image, *FindUser(image, user), need);
+    const bool decides = HasAllowingGrant(image, principal, need);
     return head + (decides ? "a denial forbids it; an administrator can see which one" : kNoGrant);
   }
   if (verdict.grant->kafka()) {

@@ -1,6 +1,9 @@
 // The one place that decides whether a user may do something. Pure.
 //
 //   const Verdict verdict = Judge(image, "alice", {.action = Action::kRead, .kind = Kind::kTopic, .name = "orders"});
+//
+// A principal is a user, or a provider's user with the roles of one token: "corp/ann role:readers role:writers", or "corp/ann " for none.
+// Those roles replace the stored ones. A call keeps its principal when it is forwarded. Logs, quotas and responses have only the user.
 #pragma once
 
 #include <compare>
@@ -83,21 +86,24 @@ bool IsUser(std::string_view subject);
 const Subject* FindSubject(const metadata::Image& image, std::string_view name);
 const Subject* FindUser(const metadata::Image& image, std::string_view name);
 
+inline constexpr char kPrincipalSeparator = ' ';
+inline std::string_view UserOf(std::string_view principal) { return principal.substr(0, principal.find(kPrincipalSeparator)); }
+
 // Evaluates the grants regardless of the auth mode.
-Verdict Judge(const metadata::Image& image, std::string_view user, const Need& need);
+Verdict Judge(const metadata::Image& image, std::string_view principal, const Need& need);
 // Judge as a Status: PERMISSION_DENIED, or UNAUTHENTICATED if the caller is not a user.
-Status Permit(const metadata::Image& image, std::string_view user, const Need& need);
-// Whether a list may show the resource to the user, in the image's mode. An empty user is the node itself.
-bool Sees(const metadata::Image& image, std::string_view user, Kind kind, std::string_view name);
-bool Sees(const metadata::Image& image, std::string_view user, const metadata::Topic& topic);
+Status Permit(const metadata::Image& image, std::string_view principal, const Need& need);
+// Whether a list may show the resource to the user, in the image's mode. An empty principal is the node itself.
+bool Sees(const metadata::Image& image, std::string_view principal, Kind kind, std::string_view name);
+bool Sees(const metadata::Image& image, std::string_view principal, const metadata::Topic& topic);
 // True: both images give the user the same grants. False: they may differ.
-bool SameGrants(const metadata::Image& a, const metadata::Image& b, std::string_view user);
-bool IsAdministrator(const metadata::Image& image, std::string_view user);
+bool SameGrants(const metadata::Image& a, const metadata::Image& b, std::string_view principal);
+bool IsAdministrator(const metadata::Image& image, std::string_view principal);
 // Whether the grants of `subject` apply to the user: its own, those of its roles, and those of "*".
 bool Inherits(const Subject& user, std::string_view subject);
 // The grants that apply to the user, without duplicates, valid as long as the image. As in Explain, a denial is left out if the user may
 // not describe its resource.
-std::vector<const SubjectGrant*> VisibleGrantsOf(const metadata::Image& image, std::string_view user);
+std::vector<const SubjectGrant*> VisibleGrantsOf(const metadata::Image& image, std::string_view principal);
 // Local users only: a provider can take its users' roles away.
 std::vector<std::string> Administrators(const metadata::Image& image);
 
@@ -112,6 +118,6 @@ std::tuple<Need, bool, bool> KeyOf(const SubjectGrant& grant);
 // `read topic "orders"`, `describe all groups`.
 std::string Describe(const Need& need);
 // Why the user may or may not, in one sentence. It names a denied resource only if `caller` is an administrator or may describe it.
-std::string Explain(const metadata::Image& image, std::string_view user, const Need& need, std::string_view caller);
+std::string Explain(const metadata::Image& image, std::string_view principal, const Need& need, std::string_view caller);
 
 }  // namespace flotilla::security

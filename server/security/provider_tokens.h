@@ -17,14 +17,18 @@ struct ProviderToken {
   std::string nonce = {};
   // Of a grant: the token must be from this provider.
   std::string provider = {};
+  // Of a refresh token: the token must be of this user.
+  std::string user = {};
 };
 
 struct TokenVerdict {
   // UNAUTHENTICATED, with the cause. Until the signature is verified it reveals nothing of the provider's settings but its name.
   Status status;
   std::vector<v1::TokenCheck> checks = {};
-  // Not empty: the token may pass once this provider's keys are fetched again.
-  std::string stale_provider = {};
+  // The token may pass once the keys of these providers are fetched again.
+  std::vector<std::string> stale_providers = {};
+  // Not empty: the token is accepted only because its provider predates a check.
+  std::string warning = {};
   UserEnrollment login = {};
   int64_t expires_at_ms = 0;
 };

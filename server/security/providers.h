@@ -13,14 +13,19 @@ namespace flotilla::security {
 
 using metadata::record::Provider;
 
-// UNSUPPORTED: the cluster's feature level is too low.
-Status CheckProvidersSupported(const metadata::Image& image);
+// UNSUPPORTED: the cluster's feature level is too low for these settings.
+Status CheckProviderSupported(const metadata::Image& image, const v1::IdentityProvider& wanted);
 // Null: there is none.
 const Provider* FindProvider(const metadata::Image& image, std::string_view name);
 bool FetchesKeys(const Provider& provider);
+// INVALID_ARGUMENT: none of its keys can verify a token.
+Status CheckHasKeys(const Provider& provider);
+std::vector<std::string> AudiencesOf(const Provider& provider);
+// False for the rule that matches everybody.
+bool NamesGroups(const metadata::record::ProviderRule& rule);
 
 // Validates the settings and fills in the defaults. INVALID_ARGUMENT, LIMIT_EXCEEDED.
-Result<Provider> ProviderOf(v1::IdentityProvider wanted);
+Result<Provider> ProviderOf(const metadata::Image& image, v1::IdentityProvider wanted);
 v1::IdentityProvider DescribeProvider(const Provider& provider);
 v1::SignInProvider DescribeSignIn(const Provider& provider);
 std::vector<std::string> ProviderWarnings(const metadata::Image& image, const Provider& provider);

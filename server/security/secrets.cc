@@ -5,6 +5,7 @@
 
 #include "server/errors/refusal.h"
 #include "server/security/limits.h"
+#include "server/security/permission.h"
 #include "storage/base/text.h"
 #include "storage/tls/digests.h"
 
@@ -18,10 +19,11 @@ constexpr size_t kKeyIdDigits = 8;
 constexpr size_t kKeySecretDigits = 48;
 constexpr size_t kSessionDigits = 32;
 constexpr size_t kTimeDigits = 16;
+constexpr size_t kSignatureDigits = 64;
 constexpr size_t kSaltBytes = 16;
 constexpr size_t kTokenKeyBytes = 32;
 
-std::string TimeDigits(uint64_t number) {
+std::string HexDigits(uint64_t number) {
   std::string text(kTimeDigits, '0');
   for (auto digit = text.rbegin(); digit != text.rend(); ++digit, number >>= 4U) *digit = kDigits[number & 0x0FU];
   return text;
@@ -92,6 +94,25 @@ NewKey MakeKey(std::string_view user, const SecretSource& source) {
   return key;
 }
 
+std::string EncodeRoles(RoleSet roles) { return roles ? HexDigits(*roles) : ""; }
+
+RoleSet DecodeRoles(std::string_view digits) {
+  if (digits.empty()) return std::nullopt;
+  uint64_t roles = 0;
+  std::from_chars(digits.data(), digits.data() + digits.size(), roles, 16);
+  return roles;
+}
+
+std::string PrincipalOf(const metadata::record::Subject& user, RoleSet roles) {
+  if (!roles) return user.name();
+  std::string principal = user.name();
+  for (const std::string& role : user.login().token_roles()) {
+    if ((*roles & 1U) != 0) principal += kPrincipalSeparator + role;
+    *roles >>= 1U;
+  }
+  return principal == user.name() ? principal + kPrincipalSeparator : principal;
+}
+
 std::string NewSession(const SecretSource& source) { return ToHex(source(kSessionDigits / 2)); }
 
 std::string NewTokenKey(const SecretSource& source) { return source(kTokenKeyBytes); }
@@ -101,8 +122,10 @@ const std::string& TokenKeyOf(const metadata::record::Subject& user) {
 }
 
 std::string SignToken(const Token& token, const metadata::record::Subject& user) {
-  const std::string head = std::string(kTokenPrefix) + token.session + TimeDigits(static_cast<uint64_t>(token.until_ms));
-  return head + ToHex(tls::HmacSha256(TokenKeyOf(user), head + user.name())) + "_" + user.name();
+  const std::string head =
+      std::string(kTokenPrefix) + token.session + HexDigits(static_cast<uint64_t>(token.until_ms)) + EncodeRoles(token.roles);
+  // The signature covers the names of the roles, so a node that lacks one of them refuses the token.
+  return head + ToHex(tls::HmacSha256(TokenKeyOf(user), head + PrincipalOf(user, token.roles))) + "_" + user.name();
 }
 
 std::string_view UserIn(std::string_view bearer) {
@@ -121,8 +144,11 @@ const HashedKey* KeyOf(std::string_view bearer, const metadata::record::Subject&
 
 std::optional<Token> TokenOf(std::string_view bearer, const metadata::record::Subject& user) {
   constexpr size_t kTimeAt = kTokenPrefix.size() + kSessionDigits;
-  if (TokenKeyOf(user).empty() || !bearer.starts_with(kTokenPrefix) || bearer.size() < kTimeAt + kTimeDigits) return std::nullopt;
-  Token token{.session = std::string(bearer.substr(kTokenPrefix.size(), kSessionDigits))};
+  constexpr size_t kRolesAt = kTimeAt + kTimeDigits;
+  const size_t size_without_roles = kRolesAt + kSignatureDigits + 1 + user.name().size();
+  if (TokenKeyOf(user).empty() || !bearer.starts_with(kTokenPrefix) || bearer.size() < size_without_roles) return std::nullopt;
+  Token token{.session = std::string(bearer.substr(kTokenPrefix.size(), kSessionDigits)),
+              .roles = DecodeRoles(bearer.substr(kRolesAt, bearer.size() - size_without_roles))};
   // Invalid digits produce a token that differs from the presented one.
   std::from_chars(bearer.data() + kTimeAt, bearer.data() + kTimeAt + kTimeDigits, token.until_ms, 16);
   if (!tls::SameSecret(SignToken(token, user), bearer)) return std::nullopt;

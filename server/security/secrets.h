@@ -1,7 +1,7 @@
 // Creates, hashes and verifies passwords, API keys and tokens. Pure.
 //
 //   key   = "flk_" id:8 secret:48 "_" user                     the numbers count hexadecimal digits
-//   token = "flt_" session:32 until_ms:16 signature:64 "_" user
+//   token = "flt_" session:32 until_ms:16 [roles:16] signature:64 "_" user
 //
 // A token is stored nowhere. Its signature is made with a key of the user, so every node can check it.
 #pragma once
@@ -47,9 +47,18 @@ struct NewKey {
 };
 NewKey MakeKey(std::string_view user, const SecretSource& source);
 
+// The roles of a provider's token, as positions in ProviderLogin.token_roles. Absent: the user's stored roles apply.
+using RoleSet = std::optional<uint64_t>;
+// Its digits in a token or a credential id; none if it is absent. Invalid digits decode to a set that encodes differently.
+std::string EncodeRoles(RoleSet roles);
+RoleSet DecodeRoles(std::string_view digits);
+// See permission.h.
+std::string PrincipalOf(const metadata::record::Subject& user, RoleSet roles);
+
 struct Token {
   std::string session;  // the same in all tokens that renew each other
   int64_t until_ms = 0;
+  RoleSet roles = {};
 };
 std::string NewSession(const SecretSource& source);
 std::string NewTokenKey(const SecretSource& source);

@@ -2,6 +2,9 @@
 
 #include <jansson.h>
 
+#include <cmath>
+#include <cstdint>
+
 namespace flotilla::oidc {
 
 Json Json::ParseObject(std::string_view text) {
@@ -18,13 +21,24 @@ Json Json::ObjectOf(const std::map<std::string, std::string>& members) {
 
 bool Json::present() const { return value() != nullptr && json_typeof(value()) != JSON_NULL; }
 
-bool Json::is_false() const { return json_is_false(value()); }
+bool Json::is_array() const { return json_is_array(value()); }
+
+bool Json::is_object() const { return json_is_object(value()); }
 
 Json Json::operator[](std::string_view name) const { return Json({value_, json_object_get(value(), std::string(name).c_str())}); }
 
 std::string Json::text() const { return json_is_string(value()) ? json_string_value(value()) : ""; }
 
 std::optional<double> Json::number() const { return json_is_number(value()) ? std::optional(json_number_value(value())) : std::nullopt; }
+
+std::optional<std::string> Json::scalar() const {
+  constexpr double kExactIntegerLimit = 0x1p53;
+  if (json_is_string(value())) return text();
+  if (json_is_boolean(value())) return json_is_true(value()) ? "true" : "false";
+  const std::optional<double> real = number();
+  if (!real || std::trunc(*real) != *real || std::abs(*real) >= kExactIntegerLimit) return std::nullopt;
+  return std::to_string(static_cast<int64_t>(*real));
+}
 
 std::vector<Json> Json::items() const {
   std::vector<Json> items;

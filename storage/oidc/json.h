@@ -21,10 +21,13 @@ class Json {
 
   // False also for null.
   bool present() const;
-  bool is_false() const;
+  bool is_array() const;
+  bool is_object() const;
   Json operator[](std::string_view name) const;
   std::string text() const;
   std::optional<double> number() const;
+  // A string, a boolean or an exact integer, as text.
+  std::optional<std::string> scalar() const;
   std::vector<Json> items() const;
   // A string, or the strings in an array.
   std::vector<std::string> texts() const;

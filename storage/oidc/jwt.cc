@@ -67,7 +67,7 @@ bool Fits(const Algorithm& algorithm, const Json& key) {
 
 // Empty: the key is not usable.
 std::string PublicPart(const Json& key) {
-  const bool verifies = (!key["use"].present() || key["use"].text() == "sig") &&
+  const bool verifies = (!key["use"].present() || key["use"].text() == "sig" || key["use"].text() == "jwt-svid") &&
                         (!key["key_ops"].present() || std::ranges::count(key["key_ops"].texts(), "verify") != 0);
   const auto fits = [&key](const Algorithm& algorithm) { return Fits(algorithm, key); };
   if (!verifies || std::ranges::none_of(kAlgorithms, fits) || key["kid"].text().size() > kKeyIdBytesMax) return "";
@@ -110,6 +110,15 @@ Json Jwt::Claim(std::string_view path) const {
     dot = 0;
   }
   return object[path];
+}
+
+std::vector<Json> Jwt::Values(std::string_view path) const {
+  if (const Json claim = Claim(path); claim.present()) return claim.is_array() ? claim.items() : std::vector{claim};
+  const size_t dot = path.rfind('.');
+  if (dot == std::string_view::npos) return {};
+  std::vector<Json> values = Claim(path.substr(0, dot)).items();
+  for (Json& value : values) value = value[path.substr(dot + 1)];
+  return values;
 }
 
 std::string ToBase64Url(std::string_view bytes) {
@@ -166,12 +175,11 @@ Status CheckHeader(const Jwt& jwt) {
 
 Result<std::string> UsableKeys(std::string_view key_set) {
   const Json keys = Json::ParseObject(key_set)["keys"];
-  if (!keys.present()) return Invalid(R"(it is not a JSON Web Key Set, which is {"keys": [...]})");
+  if (!keys.is_array()) return Invalid(R"(it is not a JSON Web Key Set, which is {"keys": [...]})");
   std::set<std::string> usable;
   for (const Json& key : keys.items()) {
     if (std::string kept = PublicPart(key); !kept.empty() && usable.size() < kUsableKeysMax) usable.insert(std::move(kept));
   }
-  if (usable.empty()) return Invalid("it has no key for signatures: RSA of 2,048 to 8,192 bits, or ECDSA on P-256, P-384 or P-521");
   std::string text;
   for (const std::string& key : usable) text += (text.empty() ? "" : ",") + key;
   return R"({"keys":[)" + text + "]}";

@@ -1,6 +1,9 @@
 #include "storage/oidc/oauth.h"
 
+#include <algorithm>
+#include <array>
 #include <utility>
+#include <vector>
 
 #include "storage/base/text.h"
 #include "storage/oidc/jwt.h"
@@ -11,6 +14,7 @@ namespace {
 constexpr std::string_view kDiscoveryPath = "/.well-known/openid-configuration";
 constexpr size_t kUrlBytesMax = 1024;
 constexpr size_t kQuotedResponseBytesMax = 200;
+constexpr std::array<std::string_view, 5> kSecretFields = {"client_secret", "code", "code_verifier", "device_code", "refresh_token"};
 
 Status ProviderError(const std::string& url, std::string_view problem) {
   return Status(Reason::kInvalidArgument, url + ": " + std::string(problem));
@@ -18,13 +22,31 @@ Status ProviderError(const std::string& url, std::string_view problem) {
 
 std::string Excerpt(const Json& value) { return EscapeBytes(value.text().substr(0, kQuotedResponseBytesMax)); }
 
-Result<Json> Exchange(const Http& http, const HttpRequest& request) {
+// A provider may quote a part of a secret, or encode it.
+bool RepeatsSecret(std::string_view text, const std::vector<std::string>& secrets) {
+  static constexpr size_t kQuotedBytesMin = 8;
+  return std::ranges::any_of(secrets, [text](std::string_view secret) {
+    const size_t size = std::min(kQuotedBytesMin, secret.size());
+    for (size_t at = 0; at + size <= text.size(); ++at) {
+      if (secret.find(text.substr(at, size)) != std::string_view::npos) return true;
+    }
+    return false;
+  });
+}
+
+Result<Json> Exchange(const Http& http, const HttpRequest& request, const std::vector<std::string>& secrets = {}) {
   const Result<HttpResponse> response = http(request);
   if (!response.ok()) return ProviderError(request.url, response.status().message());
   const Json body = Json::ParseObject(response->body);
-  if (const std::string error = Excerpt(body["error"]); !error.empty() && response->status < 500) {
+  if (std::string error = Excerpt(body["error"]); !error.empty()) {
+    // The codes of OAuth are words, and a client acts on them.
+    if (error.find_first_not_of("abcdefghijklmnopqrstuvwxyz_") != std::string::npos && RepeatsSecret(error, secrets)) error = "refused";
     const std::string description = Excerpt(body["error_description"]);
-    return ProviderError(request.url, error + (description.empty() ? "" : " (" + description + ")")).With("error", error);
+    const bool shown = !description.empty() && !RepeatsSecret(description, secrets);
+    const Status status = ProviderError(request.url, error + (shown ? " (" + description + ")" : ""));
+    const bool transient = response->status >= 500 || response->status == 429 || response->status == 408 ||
+                           error == "temporarily_unavailable" || error == "server_error";
+    return transient ? status : Status(status).With("error", error);
   }
   if (response->status != 200) return ProviderError(request.url, "the response has HTTP status " + std::to_string(response->status));
   if (!body.present()) return ProviderError(request.url, "the response is not a JSON object");
@@ -55,15 +77,19 @@ bool IsSecureUrl(std::string_view url) {
   return !plain || host == "localhost" || host == "127.0.0.1" || host == "[::1]";
 }
 
-Result<Discovery> Discover(const Http& http, const std::string& issuer, const std::string& ca_certificates) {
+Result<Discovery> Discover(const Http& http, const DiscoverySource& source) {
+  const std::string& issuer = source.issuer;
   const std::string url = issuer.substr(0, issuer.find_last_not_of('/') + 1) + std::string(kDiscoveryPath);
-  FLOTILLA_ASSIGN_OR_RETURN(const Json document, Exchange(http, {.url = url, .ca_certificates = ca_certificates}));
+  Json document = Json::ObjectOf({{"issuer", issuer}});
+  if (source.with_endpoints || source.keys_url.empty()) {
+    FLOTILLA_ASSIGN_OR_RETURN(document, Exchange(http, {.url = url, .ca_certificates = source.ca_certificates}));
+  }
   if (document["issuer"].text() != issuer) {
     return ProviderError(url, "the provider's issuer is '" + Excerpt(document["issuer"]) + "'; give exactly that");
   }
-  const std::string keys_url = EndpointIn(document, "jwks_uri", issuer);
+  const std::string keys_url = source.keys_url.empty() ? EndpointIn(document, "jwks_uri", issuer) : source.keys_url;
   if (keys_url.empty()) return ProviderError(url, "it has no jwks_uri with HTTPS");
-  FLOTILLA_ASSIGN_OR_RETURN(std::string keys, FetchKeys(http, {.url = keys_url, .ca_certificates = ca_certificates}));
+  FLOTILLA_ASSIGN_OR_RETURN(std::string keys, FetchKeys(http, {.url = keys_url, .ca_certificates = source.ca_certificates}));
   return Discovery{.issuer = issuer,
                    .keys = std::move(keys),
                    .authorization_endpoint = EndpointIn(document, "authorization_endpoint", issuer),
@@ -80,10 +106,13 @@ Result<Discovery> DiscoverKubernetes(const Http& http) {
 
 Result<Json> PostForm(const Http& http, HttpRequest request, const std::map<std::string, std::string>& form) {
   if (!IsSecureUrl(request.url)) return Status(Reason::kInvalidArgument, "the provider has no HTTPS endpoint for this flow");
+  std::vector<std::string> secrets;
   for (const auto& [name, value] : form) {
-    if (!value.empty()) request.form += (request.form.empty() ? "" : "&") + name + "=" + PercentEncoded(value);
+    if (value.empty()) continue;
+    request.form += (request.form.empty() ? "" : "&") + name + "=" + PercentEncoded(value);
+    if (std::ranges::count(kSecretFields, name) != 0) secrets.push_back(value);
   }
-  return Exchange(http, request);
+  return Exchange(http, request, secrets);
 }
 
 std::string JwtIn(const Json& response) { return response[response["id_token"].present() ? "id_token" : "access_token"].text(); }

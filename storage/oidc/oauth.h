@@ -43,11 +43,19 @@ struct Discovery {
   std::string device_authorization_endpoint = {};
   std::string token_endpoint = {};
 };
-Result<Discovery> Discover(const Http& http, const std::string& issuer, const std::string& ca_certificates);
+struct DiscoverySource {
+  std::string issuer;
+  std::string ca_certificates = {};
+  std::string keys_url = {};  // empty: that of the discovery document
+  // False: with a `keys_url`, the issuer is not asked.
+  bool with_endpoints = true;
+};
+Result<Discovery> Discover(const Http& http, const DiscoverySource& source);
 // For service account tokens.
 Result<Discovery> DiscoverKubernetes(const Http& http);
 
 // Posts a form to an OAuth endpoint, without its empty fields. If the provider refuses, the error has its code as the detail "error".
+// Any other error is transient. No error repeats a secret of the form.
 Result<Json> PostForm(const Http& http, HttpRequest request, const std::map<std::string, std::string>& form);
 // The ID token of a token response, or its access token if it has none.
 std::string JwtIn(const Json& response);

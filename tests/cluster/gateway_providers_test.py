@@ -5,12 +5,13 @@ import time
 
 from gateway_scene import SecuredGatewayScene, consume, produce
 from http_api_test import HTTP, HttpCalls
+from kafka_records import raw_produce, record_batch
 from kafka_wire import Api, array, byte_string, string
 from mock_provider import AUDIENCE, MockProvider
 from nodes import PATIENCE_S
 from scene import main
 
-ILLEGAL_SASL_STATE, SASL_FAILED = 34, 58
+TOPIC_AUTHORIZATION_FAILED, ILLEGAL_SASL_STATE, SASL_FAILED = 29, 34, 58
 
 
 class GatewayProvidersTest(HttpCalls, SecuredGatewayScene):
@@ -60,6 +61,21 @@ class GatewayProvidersTest(HttpCalls, SecuredGatewayScene):
         self.assertEqual(connections[1].call(Api.SaslHandshake, 1, string("PLAIN")).int16(), ILLEGAL_SASL_STATE)
         # A client treats an error as fatal, and a closed connection as transient.
         self.assertRaises(ConnectionError, self.authenticate, connections[2], self.provider.token("ann", lifetime_s=-1))
+
+    def test_a_connection_and_a_request_have_the_roles_of_their_own_token(self):
+        self.do(f"acl grant role:frozen --deny write topic:{self.topic}")
+        self.do(f"auth provider add corp --issuer {self.provider.issuer} --audience {AUDIENCE} --role *=users --role lint=frozen --replace")
+        deploy, lint = self.provider.token("ci"), self.provider.token("ci", groups="lint")
+        connections = [self.raw_connection() for _ in range(2)]
+        for tokens in ((deploy, lint), (lint, deploy)):  # the second round re-authenticates
+            for connection, token in zip(connections, tokens):
+                self.assertEqual(self.authenticate(connection, token)[0], 0)
+            for connection, token in zip(connections, tokens):
+                kafka = raw_produce(connection, self.topic, record_batch(b"v"))
+                headers = {"Authorization": f"Bearer {token}", "Content-Type": "application/json"}
+                web = self.request("POST", f"/topics/{self.topic}/records", b"1", headers)
+                self.assertEqual((kafka.error, web.status), (0, 200) if token == deploy else (TOPIC_AUTHORIZATION_FAILED, 403))
+        self.assertEqual(len(self.client.values(self.topic)), 4)
 
     def test_a_refused_client_learns_the_cause(self):
         for token, cause in ((self.provider.token("ann", aud="mail"), "audience"), (self.large_token(800), "the limit is 16384")):

@@ -1,4 +1,4 @@
-"""An OpenID provider on loopback that signs any claims, and fails on demand. It serves only its discovery document and its keys.
+"""An OpenID provider on loopback that signs any claims, and fails on demand. It serves its discovery document, its keys, and `answers`.
 
     with MockProvider() as provider:
         do(f"auth provider add corp --issuer {provider.issuer} --audience {AUDIENCE} --role staff=readers")
@@ -10,6 +10,7 @@ import json
 import ssl
 import threading
 import time
+import urllib.parse
 
 import jwt
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
@@ -35,8 +36,19 @@ class Handler(http.server.BaseHTTPRequestHandler):
         provider = self.server.provider
         provider.requests.append(self.path)
         documents = {"/.well-known/openid-configuration": provider.discovery, "/keys": {"keys": provider.published}}
+        provider.responsive.wait()
         status = 503 if provider.down else 200 if self.path in documents else 404
-        body = json.dumps(documents[self.path]).encode() if status == 200 else b""
+        self.respond(status, documents[self.path] if status == 200 else None)
+
+    def do_POST(self):
+        provider = self.server.provider
+        form = dict(urllib.parse.parse_qsl(self.rfile.read(int(self.headers["Content-Length"])).decode()))
+        provider.requests.append(self.path)
+        provider.responsive.wait()
+        self.respond(*provider.answers[self.path](form))
+
+    def respond(self, status, document):
+        body = b"" if document is None else json.dumps(document).encode()
         self.send_response(status)
         self.send_header("Content-Length", str(len(body)))
         self.end_headers()
@@ -57,8 +69,12 @@ class MockProvider:
             context.load_cert_chain(*tls)
             self.server.socket = context.wrap_socket(self.server.socket, server_side=True)
         self.issuer = f"{'https' if tls else 'http'}://{host}:{self.server.server_port}"
-        self.discovery = {"issuer": self.issuer, "jwks_uri": self.issuer + "/keys"}
+        self.discovery = {"issuer": self.issuer, "jwks_uri": self.issuer + "/keys", "token_endpoint": self.issuer + "/token",
+                          "device_authorization_endpoint": self.issuer + "/device"}
+        self.answers = {}  # by path: maps a posted form to a status and a JSON document
         self.requests, self.down = [], False
+        self.responsive = threading.Event()  # requests hang while it is clear
+        self.responsive.set()
         self.rotate()
 
     def __enter__(self):
@@ -66,6 +82,7 @@ class MockProvider:
         return self
 
     def __exit__(self, *_):
+        self.responsive.set()
         self.server.shutdown()
         self.server.server_close()
 

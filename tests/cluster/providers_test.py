@@ -8,52 +8,23 @@ from concurrent.futures import ThreadPoolExecutor
 import grpc
 from cryptography.hazmat.primitives import serialization
 
-from access_scene import AccessScene, outcome_of
-from calls import TIMEOUT_S
+from access_scene import outcome_of
+from calls import reason_name
 from flotilla.v1 import consume_pb2, consume_pb2_grpc, security_pb2, security_pb2_grpc
 from mock_provider import AUDIENCE, Key, MockProvider
 from nodes import PATIENCE_S, wait_until
+from provider_scene import EXIT_DENIED, EXIT_USAGE, ProviderScene
 from scene import main
+from secured import run_cli, said
 
-EXIT_USAGE, EXIT_DENIED = 2, 6
+LOGOUT_EVENT = "http://schemas.openid.net/event/backchannel-logout"
 
 
 def encoded(part):
     return base64.urlsafe_b64encode(part if isinstance(part, bytes) else json.dumps(part).encode()).decode().rstrip("=")
 
 
-class ProvidersTest(AccessScene):
-    def setUp(self):
-        super().setUp()
-        self.provider = self.enterContext(MockProvider())
-        self.addCleanup(self.attempt, "auth provider remove corp --yes")
-
-    def add(self, options="", name="corp", provider=None):
-        return self.attempt(f"auth provider add {name} --issuer {(provider or self.provider).issuer} --audience {AUDIENCE} {options}")
-
-    def assert_ends(self, done, code=0, text=""):
-        self.assertEqual(done.returncode, code, done.stdout + done.stderr)
-        self.assertIn(text, done.stdout + done.stderr)
-
-    def login(self, token, node=None, **fields):
-        stub = security_pb2_grpc.LoginServiceStub(self.connect(self.secured.anonymous, node).channel)
-        return stub.Login(security_pb2.LoginRequest(provider_token=token, **fields), timeout=TIMEOUT_S)
-
-    def bearing(self, token):
-        path = self.folder / "token"
-        path.write_text(token)
-        return {**self.secured.anonymous, "FLOTILLA_TOKEN_FILE": str(path)}
-
-    def whoami(self, token):
-        return self.do("auth whoami", self.bearing(token)).strip()
-
-    def explain(self, token):
-        """The last check."""
-        done = self.attempt("auth explain-token -o json", self.secured.anonymous, typed=token)
-        explained = json.loads(done.stdout)
-        self.assertEqual(done.returncode, 0 if explained["accepted"] else EXIT_DENIED)
-        return explained["checks"][-1]
-
+class ProvidersTest(ProviderScene):
     # --- Tokens
 
     def test_groups_give_roles_at_every_node(self):
@@ -64,7 +35,74 @@ class ProvidersTest(AccessScene):
         for node in self.nodes:
             self.assert_written(self.connect(bearer, node).write(self.topic, b"v"))
         self.assert_ends(self.attempt(f"produce {self.topic}", self.bearing(self.provider.token("ann")), typed="v"), EXIT_DENIED)
-        self.assertEqual(outcome_of(lambda: self.connect(bearer).write(self.topic, b"v")), "PERMISSION_DENIED")
+        self.assert_written(self.connect(bearer).write(self.topic, b"v"))
+
+    def test_each_token_of_a_user_has_its_own_roles_at_every_node(self):
+        self.create_topic()
+        self.do(f"acl grant role:deploy write topic:{self.topic}")
+        self.do(f"acl grant role:audit --deny read topic:{self.topic}")
+        self.assert_ends(self.add("--role deploy=deploy --role audit=audit"))
+        self.do(f"acl grant corp/ci read topic:{self.topic}")
+        logins = [(groups, self.login(self.provider.token("ci", groups=groups))) for groups in ([], ["deploy"], ["audit"], [])]
+        for groups, login in logins:
+            who = self.secured.by_key(login.token)
+            for node in self.nodes:  # two of them forward
+                client = self.connect(who, node)
+                self.assertEqual(outcome_of(lambda: client.write(self.topic, b"v")), "OK" if "deploy" in groups else "PERMISSION_DENIED")
+                self.assertEqual(reason_name(client.fetch(self.topic).error) == "PERMISSION_DENIED", "audit" in groups)
+            self.assertEqual(self.do("auth whoami", who), "corp/ci\n")
+            self.assert_ends(self.attempt(f"acl check corp/ci write topic:{self.topic}", who), 0 if "deploy" in groups else EXIT_DENIED)
+        self.assertEqual(len(self.client.values(self.topic)), 3)
+        wait_until("the denials are audited", lambda: self.audited(kind="REFUSED", user="corp/ci"))
+        self.assertEqual({event["user"] for event in self.audited(user="corp/ci")}, {"corp/ci"})
+
+    def test_a_token_with_other_roles_does_not_extend_a_stream(self):
+        self.create_topic()
+        self.do(f"acl grant role:readers read topic:{self.topic}")
+        self.assert_ends(self.add("--role staff=readers"))
+        self.login(self.provider.token("ann", groups="staff"))  # the first login writes, and may be slow
+        login = self.login(self.provider.token("ann", groups="staff", lifetime_s=4))
+        request = consume_pb2.SubscribeRequest(topics=[{"topic": {"name": self.topic}}], credit_bytes=1 << 20)
+        stream = consume_pb2_grpc.ConsumeServiceStub(self.connect(self.secured.by_key(login.token)).channel).Subscribe(
+            request, timeout=PATIENCE_S)
+        next(stream)
+        self.login(self.provider.token("ann"), renew=login.token)
+        self.assertEqual(outcome_of(lambda: list(stream)), "UNAUTHENTICATED")
+
+    def test_strangers_are_kept_out_and_leave_no_user(self):
+        self.assert_ends(self.add(), 0, "--require")
+        session = self.secured.by_key(self.login(self.provider.token("early")).token)
+        self.assert_ends(self.add("--require-role --role *=all --replace"), EXIT_USAGE, "nobody could log in")
+        roles = "--require-role --role-prefix team-=staff --role *=all"
+        done = self.add(f"--require org=a --require org=b --require paid=true {roles} --replace")
+        self.assertEqual((done.returncode, "whoever" in done.stderr), (0, False), done.stderr)
+        self.assert_ends(self.attempt("auth whoami", session), EXIT_DENIED)
+        member = {"org": "b", "paid": True, "groups": ["team-x"]}
+        self.assertTrue(self.explain(self.provider.token("ann", **member))["detail"].startswith("all, staff;"))
+        for change, check in (({"org": "c"}, "claims"), ({"org": None}, "claims"), ({"paid": False}, "claims"),
+                              ({"groups": ["my-team-x", "team"]}, "roles")):
+            token = self.provider.token("stranger", **{**member, **change})
+            self.assertEqual(self.explain(token)["name"], check)
+            self.assertEqual(outcome_of(lambda: self.login(token)), "UNAUTHENTICATED")
+        self.assertNotIn("stranger", self.do("user list"))
+
+    def test_groups_are_read_from_objects_and_from_one_string_only_if_the_provider_says_how(self):
+        def roles(**claims):
+            return self.explain(self.provider.token("ann", **claims))["detail"].split(";")[0]
+
+        rules = "--role a=a --role 7=b --role a*=literal --replace"
+        self.assert_ends(self.add(rules), 0, "is no wildcard")
+        self.assertEqual([roles(groups=groups) for groups in ("a,7", ["ab", 7], "a*")], ["none", "b", "literal"])
+        self.assert_ends(self.add(f"--groups-separator , {rules}"))
+        self.assertEqual([roles(groups=groups) for groups in ("a, 7,", ["a,7"])], ["a, b", "none"])
+        self.assert_ends(self.add(f"--groups-claim groups.name {rules}"))
+        self.assertEqual(roles(groups=[{"name": "a"}, {"name": "7"}]), "a, b")
+
+    def test_a_bound_token_is_accepted_only_by_choice(self):
+        token = self.provider.token("ann", cnf={"jkt": "0ZcOCORZNYy"})
+        for options, outcome in (("", "UNAUTHENTICATED"), ("--bound-tokens accept", "OK"), ("--role a=b", "OK")):
+            self.assert_ends(self.add(f"{options} --replace"))
+            self.assertEqual(outcome_of(lambda: self.login(token)), outcome)
 
     def test_each_bad_token_is_refused_with_its_cause_which_is_audited(self):
         self.assert_ends(self.add("--role shop=writers"))
@@ -94,6 +132,10 @@ class ProvidersTest(AccessScene):
             "expired": (token("ann", lifetime_s=-1), "time", "expired"),
             "no expiry": (token("ann", exp=None), "time", "no expiry"),
             "early": (token("ann", nbf=time.time() + 300), "time", "not valid yet"),
+            "text as a time": (token("ann", nbf="4102444800"), "time", "nbf is not a number"),
+            "logout token without a type": (token("ann", events={LOGOUT_EVENT: {}}), "claims", "logout token"),
+            "bound": (token("ann", cnf={"x5t#S256": "bwcK0esc3ACC3DB2"}), "claims", "(cnf)"),
+            "groups as objects": (token("ann", groups=[{"name": "shop"}]), "roles", "groups.name"),
             "no name": (token(None), "user", '"sub"'),
             "long name": (token("a" * 124), "user", "128 bytes"),
             "groups by link": (token("ann", _claim_names={"groups": "src1"}), "roles", "too many groups"),
@@ -137,10 +179,12 @@ class ProvidersTest(AccessScene):
         self.assert_ends(self.attempt("auth whoami", self.secured.by_key(token)), EXIT_DENIED, "--token-file")
         for pasted in (f"Bearer {token}", f'"{token}"', token[:80] + "\n" + token[80:], json.dumps({"access_token": token})):
             self.assert_ends(self.attempt("auth whoami", self.bearing(pasted)), EXIT_DENIED, "give only the")
-        for command in (f"--token-file {token} auth whoami", f"auth explain-token {token}", f"auth explain-token Bearer {token}"):
+        for command in (f"--token-file {token} auth whoami", f"auth explain-token {token}", f"auth explain-token Bearer {token}",
+                        f"--api-key-file {token} auth whoami", f"--user a --password-file {token} -o json auth whoami",
+                        f"--api-key-file {self.login(token).token} auth whoami"):
             done = self.attempt(command, self.secured.anonymous)
             self.assert_ends(done, EXIT_USAGE)
-            self.assertNotIn(token[-22:], done.stderr)
+            self.assertNotIn(max(command.split(), key=len)[-40:], done.stderr)
 
     def test_a_stream_ends_with_its_token_unless_it_is_renewed(self):
         self.create_topic()
@@ -176,6 +220,17 @@ class ProvidersTest(AccessScene):
         for command in ("user create corp/bob", "user add-key corp/root", "user alter corp/root --add-role x"):
             self.assert_ends(self.attempt(command), EXIT_USAGE, "corp/")
 
+    def test_declaring_the_identity_joins_the_subjects_of_a_person_and_keeps_the_grants(self):
+        self.assert_ends(self.add("--name-claim email"))
+        first, second = (self.provider.token(subject, email="ann", oid="1") for subject in ("app1", "app2"))
+        self.assertEqual(self.whoami(first), "corp/ann")
+        self.do("acl grant corp/ann read topic:own")
+        self.assertIn("--identity-claim", self.explain(second)["detail"])
+        self.assert_ends(self.add("--name-claim email --identity-claim oid --replace"), 0, "next login")
+        self.assertEqual([self.whoami(token) for token in (second, first)], ["corp/ann"] * 2)
+        self.do("acl check corp/ann read topic:own")
+        self.assertIn("another subject", self.explain(self.provider.token("app1", email="ann", oid="2"))["detail"])
+
     def test_removing_a_rule_or_the_provider_ends_sessions(self):
         self.assert_ends(self.add("--groups-claim kubernetes.io.namespace --role shop=a --role *=b"))
         token = self.provider.token("system:serviceaccount:shop:billing", **{"kubernetes.io": {"namespace": "shop"}})
@@ -208,7 +263,38 @@ class ProvidersTest(AccessScene):
                 self.client.write(self.topic, b"%d" % n)
             self.assertEqual(consuming.result().split(), ["0", "1", "2"])
 
+    def test_a_distinguished_name_with_a_comma_is_one_group(self):
+        arguments = ["--issuer", self.provider.issuer, "--audience", AUDIENCE, "--role", "cn=Smith, John=readers"]
+        said(run_cli("-b", self.cluster.addresses(), "auth", "provider", "add", "corp", *arguments,
+                     environment=self.secured.by_certificate("root")))
+        self.assertTrue(self.explain(self.provider.token("ann", groups=["cn=Smith, John"]))["detail"].startswith("readers;"))
+
     # --- Keys
+
+    def test_a_key_set_without_keys_withdraws_the_stored_ones(self):
+        self.assert_ends(self.add())
+        published, self.provider.published = self.provider.published, []
+        self.assert_ends(self.add("--replace"), 0, "nobody can log in")
+        self.assertEqual(outcome_of(lambda: self.login(self.provider.token("ann"))), "UNAUTHENTICATED")
+        wait_until("health warns", lambda: "PROVIDER_WITHOUT_KEYS" in self.attempt("cluster health").stdout)
+        self.provider.published = published
+        self.assertEqual(self.whoami(self.provider.token("ann")), "corp/ann")
+
+    def test_a_new_key_with_an_old_id_is_fetched(self):
+        self.assert_ends(self.add())
+        self.whoami(self.provider.token("ann", header={"kid": (old_id := self.provider.key.id)}))
+        self.provider.key = Key()
+        self.provider.published = [self.provider.key.jwk(kid=old_id)]
+        self.assertEqual(self.whoami(self.provider.token("ann", header={"kid": old_id})), "corp/ann")
+
+    def test_providers_with_one_issuer_must_differ_in_their_keys(self):
+        other = self.enterContext(MockProvider())
+        self.assert_ends(self.add())
+        self.assert_ends(self.add(f"--keys-url {self.provider.issuer}/keys", "copy"), EXIT_USAGE, "the same keys")
+        self.assert_ends(self.add(f"--keys-url {other.issuer}/keys", "other"))
+        self.addCleanup(self.do, "auth provider remove other --yes")
+        other.rotate()
+        self.assertEqual([self.whoami(self.provider.token("ann", one.key)) for one in (other, self.provider)], ["other/ann", "corp/ann"])
 
     def test_a_provider_that_cannot_work_is_not_added(self):
         self.assert_ends(self.attempt(f"auth provider add corp --issuer {self.provider.issuer}/ --audience a"), EXIT_USAGE, "exactly")

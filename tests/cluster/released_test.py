@@ -6,15 +6,17 @@ each other by fixed ports, so the scene has a loopback of its own.
 import contextlib
 import hashlib
 import json
+import os
 import pathlib
 import tarfile
 import time
-import unittest
+import unittest.mock
 
 import private
 from calls import TIMEOUT_S, reason_name
 from clocks import PlaceWithClock
-from flotilla.v1 import cluster_pb2, group_pb2, group_pb2_grpc, produce_pb2, records_pb2, transaction_pb2, transaction_pb2_grpc
+from flotilla.v1 import (cluster_pb2, group_pb2, group_pb2_grpc, produce_pb2, records_pb2, security_pb2, security_pb2_grpc,
+                         transaction_pb2, transaction_pb2_grpc)
 from gateway_scene import Gateway
 from kafka_records import raw_produce, record_batch
 from kafka_wire import KafkaConnection
@@ -24,6 +26,7 @@ from open_transactions import TransactionalProducer
 from operations import refused
 from queue_scene import DONE, Queue
 from scene import main
+from secured import Secured, run_cli, said
 
 FIXTURES = pathlib.Path(__file__).with_name("released")
 PORTS = {number: (27740 + number, 27750 + number, 27760 + number) for number in (1, 2, 3)}
@@ -35,14 +38,18 @@ class Unpacked(Place):
 
 
 class ReleasedScene(unittest.TestCase):
+    def unpack(self, commit):
+        """Returns the age of the data in seconds."""
+        private.require()
+        self.cluster = Cluster(0)
+        self.addCleanup(self.cluster.close)
+        with tarfile.open(FIXTURES / f"{commit}.tar.gz") as fixture:
+            fixture.extractall(self.cluster.directory)
+            return int(time.time() - max(member.mtime for member in fixture))
+
     def start_from(self, commit, in_its_time=False):
         """`in_its_time`: the nodes' clocks go on from when the data was written, so that no committed offset or tombstone has expired."""
-        private.require()
-        self.cluster = cluster = Cluster(0)
-        self.addCleanup(cluster.close)
-        with tarfile.open(FIXTURES / f"{commit}.tar.gz") as fixture:
-            fixture.extractall(cluster.directory)
-            age_s = int(time.time() - max(member.mtime for member in fixture))
+        age_s, cluster = self.unpack(commit), self.cluster
         place = PlaceWithClock(Unpacked(), cluster.directory / "clock", -age_s) if in_its_time else Unpacked()
         seeds = [f"127.0.0.1:{peer}" for _, peer, _ in PORTS.values()]
         cluster.nodes = cluster.all_nodes = [
@@ -229,6 +236,47 @@ class Format2Test(ReleasedScene):
             self.assert_records(restored, "plain")
             self.assert_group_and_keys(restored)
             self.assert_transactions_and_queue(restored)
+
+    def test_level_9_opens_before_and_after_the_upgrade(self):
+        self.start_from("2a479698", in_its_time=True)
+        for step in (lambda: None, self.upgrade_and_kill):
+            step()
+            self.assert_whole()
+            self.assert_transactions_and_queue(self.cluster)
+
+
+class ProviderTest(ReleasedScene):
+    def test_a_provider_of_level_9_works_before_and_after_the_upgrade(self):
+        """The folder `secure` is a cluster of one node. Its provider has static keys."""
+        self.unpack("2a479698")
+        folder = self.cluster.directory
+        secured = Secured(folder / "certificates")
+        self.enterContext(unittest.mock.patch.dict(os.environ, secured.by_certificate("admin")))
+        (folder / "secure").rename(folder / "n4")
+        node = Node(4, folder, (27744, 27754, 27764), ["127.0.0.1:27754"], "secure", {"tls": secured.settings}, Unpacked())
+        self.cluster.nodes = self.cluster.all_nodes = [node]
+        self.cluster.heal()
+
+        def read_as(who):
+            return len(said(run_cli("-b", node.address, "consume", "shop.orders", "--until-end", environment=who)).splitlines())
+
+        (provider,) = json.loads(flotilla(self.cluster, "-o", "json", "auth", "provider", "list"))["providers"]
+        (folder / "keys.json").write_text(provider["keys"])
+        replace = ["auth", "provider", "add", "corp", "--issuer", provider["issuer"], "--audience", "flotilla", "--replace",
+                   "--name-claim", "preferred_username", "--groups-claim", "teams", "--role", "analysts=readers",
+                   "--keys-file", folder / "keys.json"]
+        self.assertIn("cluster upgrade", flotilla(self.cluster, *replace, "--require-role", fails=True))
+        request = security_pb2.LoginRequest(provider_token=(folder / "token.jwt").read_text().strip())
+        earlier = secured.by_key(security_pb2_grpc.LoginServiceStub(node.client.channel).Login(request, timeout=TIMEOUT_S).token)
+        self.assertEqual(read_as(earlier), 7)
+
+        self.wait_until_versions_are_reported()
+        flotilla(self.cluster, "cluster", "upgrade", "--yes")
+        by_file = {**secured.anonymous, "FLOTILLA_TOKEN_FILE": str(folder / "token.jwt")}
+        self.assertEqual([read_as(by_file), read_as(earlier)], [7, 7])
+        flotilla(self.cluster, *replace, "--require-role")
+        self.assertEqual(read_as(by_file), 7)
+        flotilla(self.cluster, "acl", "check", "corp/cat", "read", "topic:other")
 
 
 if __name__ == "__main__":

@@ -42,7 +42,7 @@ FLOTILLA_FUZZ(input) {
   static const metadata::Image kImage = ImageWithAnn();
   CHECK(!security::Identify(kImage, {.encrypted = true, .authorization = std::string(input)}).ok());
   const auto certified = security::Identify(kImage, {.encrypted = true, .certificate = {std::string(input)}});
-  CHECK_EQ(certified.ok() && certified->user == "ann", input == "cn:ann");
+  CHECK_EQ(certified.ok() && certified->principal == "ann", input == "cn:ann");
   const security::PasswordKeys& keys = security::FindUser(kImage, "ann")->password();
   CHECK(security::DeriveKeys(input, keys).stored_key() != keys.stored_key());
   CHECK(!security::CheckCertificateRule(input).ok() || input.find('*') != std::string_view::npos);

@@ -31,6 +31,7 @@ void CheckToken(const std::string& token, const std::string& keys) {
   if (const Result<oidc::Jwt> jwt = oidc::ParseJwt(token); jwt.ok()) {
     CHECK_GE(jwt->TimeMs("exp").value_or(0), 0);
     for (const std::string& text : jwt->Claim(jwt->claims["path"].text()).texts()) CHECK(IsUtf8(text));
+    for (const oidc::Json& value : jwt->Values(jwt->claims["path"].text())) CHECK(IsUtf8(value.scalar().value_or("")));
   }
 }
 

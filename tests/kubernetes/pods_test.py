@@ -154,7 +154,8 @@ class ChartTest(unittest.TestCase):
         self.release.flotilla("acl", "grant", "role:readers", "read", f"topic:{TOPIC}")
         group = """-cn=it's "a", $(exit 1) `b` $HOME \\ *"""
         corp = {"issuer": online.issuer, "audience": AUDIENCE, "caCertificates": tls[0].read_text(), "nameClaim": "login",
-                "groupsClaim": "teams", "clientId": "console", "scope": "openid teams", "roles": [{"group": group, "role": "readers"}]}
+                "groupsClaim": "teams", "clientId": "console", "scope": "openid teams", "roles": [{"group": group, "role": "readers"}],
+                "otherAudiences": ["other"], "requireRole": True, "require": {"login": ["ann", "bob"]}, "identityClaim": "login"}
         static = {"issuer": offline.issuer, "audience": AUDIENCE, "keys": json.dumps({"keys": offline.published})}
 
         def as_user(token, *arguments):

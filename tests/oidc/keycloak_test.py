@@ -1,4 +1,4 @@
-"""The example for Keycloak in deploy/docs/identity-providers.md, step by step. Only the addresses and the token lifetime differ."""
+"""The recipe for Keycloak in deploy/docs/provider-recipes.md, step by step. Only the addresses and the token lifetime differ."""
 import json
 import os
 import subprocess

@@ -19,7 +19,8 @@ class SignInTest(SignInScene):
         super().setUpClass()
         cls.provider = cls.enterClassContext(Provider(package, LIFETIME_S, cls.redirect_uri))
         cls.as_root("auth", "provider", "add", "corp", "--issuer", cls.provider.issuer, "--audience", "flotilla",
-                    "--client-id", "flotilla-ui", "--scope", "openid profile offline_access", "--role", "analysts=readers")
+                    "--client-id", "flotilla-ui", "--scope", "openid profile offline_access", "--prompt", "consent",
+                    "--role", "analysts=readers")
 
     def setUp(self):
         super().setUp()

@@ -10,6 +10,7 @@ flotilla_test(
           recovery_rate_test.cc
           survivor_test.cc
           thread_executor_test.cc
+          thread_pool_test.cc
           threaded_host_test.cc
           timer_wheel_test.cc
           waiting_test.cc

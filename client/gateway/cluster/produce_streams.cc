@@ -20,11 +20,12 @@ client::Error StreamClosed(const std::string& address, const std::string& cause)
 
 class ProduceStreams::NodeStream : public std::enable_shared_from_this<NodeStream> {
  public:
-  NodeStream(EventLoop& loop, NodePool& nodes, std::string address, std::string user)
+  NodeStream(EventLoop& loop, NodePool& nodes, std::string address, const Caller& caller)
       : loop_(loop),
         nodes_(nodes),
         address_(std::move(address)),
-        user_(std::move(user)),
+        user_(caller.user),
+        credential_id_(caller.credential_id),
         on_failover_(nodes.FailoverToken(address_), Failover{this}) {}
   ~NodeStream() { Close(CancelledError()); }
 
@@ -33,8 +34,10 @@ class ProduceStreams::NodeStream : public std::enable_shared_from_this<NodeStrea
     stream_ = connection_->Open("/flotilla.v1.ProduceService/ProduceStream", metadata, std::make_shared<Events>(loop_, weak_from_this()));
   }
   // A stream with replaced TLS keys stays in use while it has requests in flight, which a new stream could overtake.
+  // A connection that has re-authenticated may have other roles.
   bool IsOpenFor(const Caller& caller) const {
-    return stream_ != nullptr && user_ == caller.user && (!is_idle() || nodes_.IsCurrent(address_, connection_));
+    return stream_ != nullptr && user_ == caller.user && credential_id_ == caller.credential_id &&
+           (!is_idle() || nodes_.IsCurrent(address_, connection_));
   }
 
   // The stream is open. `call` outlives the task.
@@ -167,6 +170,7 @@ class ProduceStreams::NodeStream : public std::enable_shared_from_this<NodeStrea
   NodePool& nodes_;
   const std::string address_;
   const std::string user_;
+  const std::string credential_id_;
   std::shared_ptr<client::Connection> connection_;
   std::shared_ptr<client::Stream> stream_;  // null: closed
   int64_t next_correlation_id_ = 1;
@@ -208,7 +212,7 @@ Task<ProduceOutcome> ProduceStreams::Send(Caller& caller, std::string address, P
 std::shared_ptr<ProduceStreams::NodeStream> ProduceStreams::StreamTo(const std::string& address, const Caller& caller) {
   std::shared_ptr<NodeStream>& stream = streams_[address];
   if (stream == nullptr || !stream->IsOpenFor(caller)) {
-    stream = std::make_shared<NodeStream>(loop_, nodes_, address, caller.user);
+    stream = std::make_shared<NodeStream>(loop_, nodes_, address, caller);
     stream->Open(caller.ToMetadata());
   }
   return stream;

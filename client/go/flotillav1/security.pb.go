@@ -132,6 +132,59 @@ func (AuthMode) EnumDescriptor() ([]byte, []int) {
 	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{1}
 }
 
+// What happens to a token that is bound to a certificate or a key (the claim "cnf"). Nodes cannot verify the binding.
+type BoundTokens int32
+
+const (
+	// Of a provider that was added below feature level 10: it is accepted, with a warning.
+	BoundTokens_BOUND_TOKENS_UNSPECIFIED BoundTokens = 0
+	// It is refused.
+	BoundTokens_BOUND_TOKENS_REFUSE BoundTokens = 1
+	// It is accepted from anybody who holds it.
+	BoundTokens_BOUND_TOKENS_ACCEPT BoundTokens = 2
+)
+
+// Enum value maps for BoundTokens.
+var (
+	BoundTokens_name = map[int32]string{
+		0: "BOUND_TOKENS_UNSPECIFIED",
+		1: "BOUND_TOKENS_REFUSE",
+		2: "BOUND_TOKENS_ACCEPT",
+	}
+	BoundTokens_value = map[string]int32{
+		"BOUND_TOKENS_UNSPECIFIED": 0,
+		"BOUND_TOKENS_REFUSE":      1,
+		"BOUND_TOKENS_ACCEPT":      2,
+	}
+)
+
+func (x BoundTokens) Enum() *BoundTokens {
+	p := new(BoundTokens)
+	*p = x
+	return p
+}
+
+func (x BoundTokens) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (BoundTokens) Descriptor() protoreflect.EnumDescriptor {
+	return file_flotilla_v1_security_proto_enumTypes[2].Descriptor()
+}
+
+func (BoundTokens) Type() protoreflect.EnumType {
+	return &file_flotilla_v1_security_proto_enumTypes[2]
+}
+
+func (x BoundTokens) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use BoundTokens.Descriptor instead.
+func (BoundTokens) EnumDescriptor() ([]byte, []int) {
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{2}
+}
+
 // Where a provider's public keys come from.
 type KeySource int32
 
@@ -173,11 +226,11 @@ func (x KeySource) String() string {
 }
 
 func (KeySource) Descriptor() protoreflect.EnumDescriptor {
-	return file_flotilla_v1_security_proto_enumTypes[2].Descriptor()
+	return file_flotilla_v1_security_proto_enumTypes[3].Descriptor()
 }
 
 func (KeySource) Type() protoreflect.EnumType {
-	return &file_flotilla_v1_security_proto_enumTypes[2]
+	return &file_flotilla_v1_security_proto_enumTypes[3]
 }
 
 func (x KeySource) Number() protoreflect.EnumNumber {
@@ -186,7 +239,7 @@ func (x KeySource) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use KeySource.Descriptor instead.
 func (KeySource) EnumDescriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{2}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{3}
 }
 
 // What is done with a resource. A grant that allows any action allows ACTION_DESCRIBE, too.
@@ -267,11 +320,11 @@ func (x Action) String() string {
 }
 
 func (Action) Descriptor() protoreflect.EnumDescriptor {
-	return file_flotilla_v1_security_proto_enumTypes[3].Descriptor()
+	return file_flotilla_v1_security_proto_enumTypes[4].Descriptor()
 }
 
 func (Action) Type() protoreflect.EnumType {
-	return &file_flotilla_v1_security_proto_enumTypes[3]
+	return &file_flotilla_v1_security_proto_enumTypes[4]
 }
 
 func (x Action) Number() protoreflect.EnumNumber {
@@ -280,7 +333,7 @@ func (x Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Action.Descriptor instead.
 func (Action) EnumDescriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{3}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{4}
 }
 
 // The kinds of resources.
@@ -340,11 +393,11 @@ func (x ResourceKind) String() string {
 }
 
 func (ResourceKind) Descriptor() protoreflect.EnumDescriptor {
-	return file_flotilla_v1_security_proto_enumTypes[4].Descriptor()
+	return file_flotilla_v1_security_proto_enumTypes[5].Descriptor()
 }
 
 func (ResourceKind) Type() protoreflect.EnumType {
-	return &file_flotilla_v1_security_proto_enumTypes[4]
+	return &file_flotilla_v1_security_proto_enumTypes[5]
 }
 
 func (x ResourceKind) Number() protoreflect.EnumNumber {
@@ -353,7 +406,7 @@ func (x ResourceKind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ResourceKind.Descriptor instead.
 func (ResourceKind) EnumDescriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{4}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{5}
 }
 
 // The kind of an audit event.
@@ -401,11 +454,11 @@ func (x AuditKind) String() string {
 }
 
 func (AuditKind) Descriptor() protoreflect.EnumDescriptor {
-	return file_flotilla_v1_security_proto_enumTypes[5].Descriptor()
+	return file_flotilla_v1_security_proto_enumTypes[6].Descriptor()
 }
 
 func (AuditKind) Type() protoreflect.EnumType {
-	return &file_flotilla_v1_security_proto_enumTypes[5]
+	return &file_flotilla_v1_security_proto_enumTypes[6]
 }
 
 func (x AuditKind) Number() protoreflect.EnumNumber {
@@ -414,7 +467,7 @@ func (x AuditKind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use AuditKind.Descriptor instead.
 func (AuditKind) EnumDescriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{5}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{6}
 }
 
 // Who logs in.
@@ -425,7 +478,8 @@ type LoginRequest struct {
 	// Its password.
 	Password string `protobuf:"bytes,2,opt,name=password,proto3" json:"password,omitempty"`
 	// The token that the caller has used so far, if any. Streams that were opened with it, or with those that it renewed, stay open for
-	// the lifetime of the new token. Renew at half of the lifetime.
+	// the lifetime of the new token, if it has the same roles. Renew at half of the lifetime. With a refresh token, the provider's new
+	// token must be of the same user.
 	Renew string `protobuf:"bytes,3,opt,name=renew,proto3" json:"renew,omitempty"`
 	// Instead of a user and password: a signed JWT of an IdentityProvider, at most 16 KiB. The new token expires no later than it.
 	ProviderToken string `protobuf:"bytes,4,opt,name=provider_token,json=providerToken,proto3" json:"provider_token,omitempty"`
@@ -513,7 +567,7 @@ type ProviderGrant struct {
 	RedirectUri string `protobuf:"bytes,4,opt,name=redirect_uri,json=redirectUri,proto3" json:"redirect_uri,omitempty"`
 	// As in the authorization request. The ID token must have it.
 	Nonce string `protobuf:"bytes,5,opt,name=nonce,proto3" json:"nonce,omitempty"`
-	// Of an earlier LoginResponse.
+	// Of an earlier LoginResponse. If the provider then returns no ID token, its access token is checked.
 	RefreshToken  string `protobuf:"bytes,6,opt,name=refresh_token,json=refreshToken,proto3" json:"refresh_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -757,8 +811,10 @@ type SignInProvider struct {
 	TokenEndpoint string `protobuf:"bytes,7,opt,name=token_endpoint,json=tokenEndpoint,proto3" json:"token_endpoint,omitempty"`
 	// As in IdentityProvider.
 	CaCertificates string `protobuf:"bytes,8,opt,name=ca_certificates,json=caCertificates,proto3" json:"ca_certificates,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// As in IdentityProvider.
+	Prompt        string `protobuf:"bytes,9,opt,name=prompt,proto3" json:"prompt,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SignInProvider) Reset() {
@@ -843,6 +899,13 @@ func (x *SignInProvider) GetTokenEndpoint() string {
 func (x *SignInProvider) GetCaCertificates() string {
 	if x != nil {
 		return x.CaCertificates
+	}
+	return ""
+}
+
+func (x *SignInProvider) GetPrompt() string {
+	if x != nil {
+		return x.Prompt
 	}
 	return ""
 }
@@ -951,11 +1014,11 @@ func (x *ExplainTokenResponse) GetChecks() []*TokenCheck {
 // One check of a token.
 type TokenCheck struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// "format", "header", "issuer", "key", "signature", "audience", "time", "user" or "roles".
+	// "format", "header", "issuer", "key", "signature", "audience", "time", "claims", "user" or "roles".
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// The token passes it.
 	Passed bool `protobuf:"varint,2,opt,name=passed,proto3" json:"passed,omitempty"`
-	// Human-readable: what the token has, or why it fails.
+	// Human-readable: what the token has, or why it fails. If "user" passes, it is the user's name.
 	Detail        string `protobuf:"bytes,3,opt,name=detail,proto3" json:"detail,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1642,20 +1705,22 @@ func (x *GetAuthResponse) GetProviders() []*IdentityProvider {
 }
 
 // An OpenID Connect provider, or another issuer of signed JWTs. The holder of its token is the user "PROVIDER/NAME". NAME is the
-// value of `name_claim`, with %XX for each byte outside A-Z a-z 0-9 . _ - @ : | +.
+// value of `name_claim`, with %XX for each byte outside A-Z a-z 0-9 . _ - @ : | +. The fields after `keys` need feature level 10.
+// Older brokers ignore them, so check GetServerInfo first.
 type IdentityProvider struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// 1 to 32 of A-Z a-z 0-9 . _ - @.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// The claim "iss" of its tokens, exactly. It cannot be changed. Required, except with KEY_SOURCE_KUBERNETES.
+	// The claim "iss" of its tokens, exactly. It cannot be changed. Required, except with KEY_SOURCE_KUBERNETES. For SPIFFE it is the
+	// trust domain, "spiffe://example.org", which begins the claim "sub". Providers that share no key may have the same issuer.
 	Issuer string `protobuf:"bytes,2,opt,name=issuer,proto3" json:"issuer,omitempty"`
-	// A token must have this audience, or `client_id`. Required.
+	// A token's "aud" must have this, one of `other_audiences`, or `client_id`. Without "aud", its claim "client_id" counts. Required.
 	Audience string `protobuf:"bytes,3,opt,name=audience,proto3" json:"audience,omitempty"`
 	// The claim with the user's name; dots lead into objects. It cannot be changed. Default: "sub".
 	NameClaim string `protobuf:"bytes,4,opt,name=name_claim,json=nameClaim,proto3" json:"name_claim,omitempty"`
 	// The claim with the user's groups. Default: "groups", and with KEY_SOURCE_KUBERNETES "kubernetes.io.namespace".
 	GroupsClaim string `protobuf:"bytes,5,opt,name=groups_claim,json=groupsClaim,proto3" json:"groups_claim,omitempty"`
-	// At most 200. A user has the roles of all rules that match.
+	// At most 200. A token has the roles of all rules that match.
 	RoleRules []*RoleRule `protobuf:"bytes,6,rep,name=role_rules,json=roleRules,proto3" json:"role_rules,omitempty"`
 	// The public client with which the console and the CLI sign people in. Empty: they do not.
 	ClientId string `protobuf:"bytes,7,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
@@ -1666,7 +1731,26 @@ type IdentityProvider struct {
 	// Default: KEY_SOURCE_DISCOVERY.
 	KeySource KeySource `protobuf:"varint,10,opt,name=key_source,json=keySource,proto3,enum=flotilla.v1.KeySource" json:"key_source,omitempty"`
 	// A JSON Web Key Set. In a request only with KEY_SOURCE_STATIC.
-	Keys          string `protobuf:"bytes,11,opt,name=keys,proto3" json:"keys,omitempty"`
+	Keys string `protobuf:"bytes,11,opt,name=keys,proto3" json:"keys,omitempty"`
+	// At most 16.
+	OtherAudiences []string `protobuf:"bytes,12,rep,name=other_audiences,json=otherAudiences,proto3" json:"other_audiences,omitempty"`
+	// The claim with the user's name in tokens that lack `name_claim`. Once set, it cannot be changed.
+	FallbackNameClaim string `protobuf:"bytes,13,opt,name=fallback_name_claim,json=fallbackNameClaim,proto3" json:"fallback_name_claim,omitempty"`
+	// A name belongs to the first value of this claim that logs in with it. "sub" counts in tokens that lack the claim. After a change,
+	// each name belongs to its next login. Default: "sub".
+	IdentityClaim string `protobuf:"bytes,14,opt,name=identity_claim,json=identityClaim,proto3" json:"identity_claim,omitempty"`
+	// If `groups_claim` is a string, each of these characters separates groups in it. Default: the string is one group.
+	GroupsSeparator string `protobuf:"bytes,15,opt,name=groups_separator,json=groupsSeparator,proto3" json:"groups_separator,omitempty"`
+	// At most 200. For each claim that is named here, a token must have one of the values.
+	RequiredClaims []*RequiredClaim `protobuf:"bytes,16,rep,name=required_claims,json=requiredClaims,proto3" json:"required_claims,omitempty"`
+	// A token must match a role rule other than "*".
+	RoleRequired bool `protobuf:"varint,17,opt,name=role_required,json=roleRequired,proto3" json:"role_required,omitempty"`
+	// With KEY_SOURCE_DISCOVERY: the URL of a JSON Web Key Set or a SPIFFE bundle. Default: the "jwks_uri" of the issuer.
+	KeysUrl string `protobuf:"bytes,18,opt,name=keys_url,json=keysUrl,proto3" json:"keys_url,omitempty"`
+	// The parameter "prompt" of the console's authorization request, such as "consent". Default: none.
+	Prompt string `protobuf:"bytes,19,opt,name=prompt,proto3" json:"prompt,omitempty"`
+	// Default: unchanged, and for a new provider BOUND_TOKENS_REFUSE.
+	BoundTokens   BoundTokens `protobuf:"varint,20,opt,name=bound_tokens,json=boundTokens,proto3,enum=flotilla.v1.BoundTokens" json:"bound_tokens,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1778,20 +1862,140 @@ func (x *IdentityProvider) GetKeys() string {
 	return ""
 }
 
+func (x *IdentityProvider) GetOtherAudiences() []string {
+	if x != nil {
+		return x.OtherAudiences
+	}
+	return nil
+}
+
+func (x *IdentityProvider) GetFallbackNameClaim() string {
+	if x != nil {
+		return x.FallbackNameClaim
+	}
+	return ""
+}
+
+func (x *IdentityProvider) GetIdentityClaim() string {
+	if x != nil {
+		return x.IdentityClaim
+	}
+	return ""
+}
+
+func (x *IdentityProvider) GetGroupsSeparator() string {
+	if x != nil {
+		return x.GroupsSeparator
+	}
+	return ""
+}
+
+func (x *IdentityProvider) GetRequiredClaims() []*RequiredClaim {
+	if x != nil {
+		return x.RequiredClaims
+	}
+	return nil
+}
+
+func (x *IdentityProvider) GetRoleRequired() bool {
+	if x != nil {
+		return x.RoleRequired
+	}
+	return false
+}
+
+func (x *IdentityProvider) GetKeysUrl() string {
+	if x != nil {
+		return x.KeysUrl
+	}
+	return ""
+}
+
+func (x *IdentityProvider) GetPrompt() string {
+	if x != nil {
+		return x.Prompt
+	}
+	return ""
+}
+
+func (x *IdentityProvider) GetBoundTokens() BoundTokens {
+	if x != nil {
+		return x.BoundTokens
+	}
+	return BoundTokens_BOUND_TOKENS_UNSPECIFIED
+}
+
+// A value that admits a token.
+type RequiredClaim struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Dots lead into objects.
+	Claim string `protobuf:"bytes,1,opt,name=claim,proto3" json:"claim,omitempty"`
+	// The claim, or one item of its list. A number or a boolean is compared as text.
+	Value         string `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RequiredClaim) Reset() {
+	*x = RequiredClaim{}
+	mi := &file_flotilla_v1_security_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RequiredClaim) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RequiredClaim) ProtoMessage() {}
+
+func (x *RequiredClaim) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_security_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RequiredClaim.ProtoReflect.Descriptor instead.
+func (*RequiredClaim) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *RequiredClaim) GetClaim() string {
+	if x != nil {
+		return x.Claim
+	}
+	return ""
+}
+
+func (x *RequiredClaim) GetValue() string {
+	if x != nil {
+		return x.Value
+	}
+	return ""
+}
+
 // Gives the members of a provider's group a role.
 type RoleRule struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A value of IdentityProvider.groups_claim, or "*" for all users of the provider.
 	Group string `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
 	// Without "role:".
-	Role          string `protobuf:"bytes,2,opt,name=role,proto3" json:"role,omitempty"`
+	Role string `protobuf:"bytes,2,opt,name=role,proto3" json:"role,omitempty"`
+	// All groups that begin with `group`. Needs feature level 10.
+	Prefix        bool `protobuf:"varint,3,opt,name=prefix,proto3" json:"prefix,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RoleRule) Reset() {
 	*x = RoleRule{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[20]
+	mi := &file_flotilla_v1_security_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1803,7 +2007,7 @@ func (x *RoleRule) String() string {
 func (*RoleRule) ProtoMessage() {}
 
 func (x *RoleRule) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[20]
+	mi := &file_flotilla_v1_security_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1816,7 +2020,7 @@ func (x *RoleRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RoleRule.ProtoReflect.Descriptor instead.
 func (*RoleRule) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{20}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RoleRule) GetGroup() string {
@@ -1833,13 +2037,20 @@ func (x *RoleRule) GetRole() string {
 	return ""
 }
 
+func (x *RoleRule) GetPrefix() bool {
+	if x != nil {
+		return x.Prefix
+	}
+	return false
+}
+
 // Adds or replaces an identity provider.
 type SetProviderRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// All its settings.
 	Provider *IdentityProvider `protobuf:"bytes,1,opt,name=provider,proto3" json:"provider,omitempty"`
 	// Replaces a provider of this name. Tokens of Login end for the users that have the role of a removed rule, and for all users if an
-	// audience, a static key or `groups_claim` is gone.
+	// audience or a static key is gone, or if a setting about claims has changed.
 	Replace       bool `protobuf:"varint,2,opt,name=replace,proto3" json:"replace,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1847,7 +2058,7 @@ type SetProviderRequest struct {
 
 func (x *SetProviderRequest) Reset() {
 	*x = SetProviderRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[21]
+	mi := &file_flotilla_v1_security_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1859,7 +2070,7 @@ func (x *SetProviderRequest) String() string {
 func (*SetProviderRequest) ProtoMessage() {}
 
 func (x *SetProviderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[21]
+	mi := &file_flotilla_v1_security_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1872,7 +2083,7 @@ func (x *SetProviderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetProviderRequest.ProtoReflect.Descriptor instead.
 func (*SetProviderRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{21}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *SetProviderRequest) GetProvider() *IdentityProvider {
@@ -1892,7 +2103,7 @@ func (x *SetProviderRequest) GetReplace() bool {
 // The provider is stored.
 type SetProviderResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Human-readable: roles without grants, and sign-in flows that the provider lacks.
+	// Human-readable: roles without grants, sign-in flows that the provider lacks, and settings that admit strangers.
 	Warnings      []string `protobuf:"bytes,1,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1900,7 +2111,7 @@ type SetProviderResponse struct {
 
 func (x *SetProviderResponse) Reset() {
 	*x = SetProviderResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[22]
+	mi := &file_flotilla_v1_security_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1912,7 +2123,7 @@ func (x *SetProviderResponse) String() string {
 func (*SetProviderResponse) ProtoMessage() {}
 
 func (x *SetProviderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[22]
+	mi := &file_flotilla_v1_security_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1925,7 +2136,7 @@ func (x *SetProviderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetProviderResponse.ProtoReflect.Descriptor instead.
 func (*SetProviderResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{22}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *SetProviderResponse) GetWarnings() []string {
@@ -1948,7 +2159,7 @@ type DeleteProviderRequest struct {
 
 func (x *DeleteProviderRequest) Reset() {
 	*x = DeleteProviderRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[23]
+	mi := &file_flotilla_v1_security_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1960,7 +2171,7 @@ func (x *DeleteProviderRequest) String() string {
 func (*DeleteProviderRequest) ProtoMessage() {}
 
 func (x *DeleteProviderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[23]
+	mi := &file_flotilla_v1_security_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1973,7 +2184,7 @@ func (x *DeleteProviderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteProviderRequest.ProtoReflect.Descriptor instead.
 func (*DeleteProviderRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{23}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *DeleteProviderRequest) GetName() string {
@@ -1999,7 +2210,7 @@ type DeleteProviderResponse struct {
 
 func (x *DeleteProviderResponse) Reset() {
 	*x = DeleteProviderResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[24]
+	mi := &file_flotilla_v1_security_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2011,7 +2222,7 @@ func (x *DeleteProviderResponse) String() string {
 func (*DeleteProviderResponse) ProtoMessage() {}
 
 func (x *DeleteProviderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[24]
+	mi := &file_flotilla_v1_security_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2024,7 +2235,7 @@ func (x *DeleteProviderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteProviderResponse.ProtoReflect.Descriptor instead.
 func (*DeleteProviderResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{24}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{25}
 }
 
 // Changes settings.
@@ -2042,7 +2253,7 @@ type UpdateAuthRequest struct {
 
 func (x *UpdateAuthRequest) Reset() {
 	*x = UpdateAuthRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[25]
+	mi := &file_flotilla_v1_security_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2054,7 +2265,7 @@ func (x *UpdateAuthRequest) String() string {
 func (*UpdateAuthRequest) ProtoMessage() {}
 
 func (x *UpdateAuthRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[25]
+	mi := &file_flotilla_v1_security_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2067,7 +2278,7 @@ func (x *UpdateAuthRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateAuthRequest.ProtoReflect.Descriptor instead.
 func (*UpdateAuthRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{25}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *UpdateAuthRequest) GetSettings() *AuthSettings {
@@ -2100,7 +2311,7 @@ type UpdateAuthResponse struct {
 
 func (x *UpdateAuthResponse) Reset() {
 	*x = UpdateAuthResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[26]
+	mi := &file_flotilla_v1_security_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2112,7 +2323,7 @@ func (x *UpdateAuthResponse) String() string {
 func (*UpdateAuthResponse) ProtoMessage() {}
 
 func (x *UpdateAuthResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[26]
+	mi := &file_flotilla_v1_security_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2125,7 +2336,7 @@ func (x *UpdateAuthResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateAuthResponse.ProtoReflect.Descriptor instead.
 func (*UpdateAuthResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{26}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{27}
 }
 
 // A user, without its secrets.
@@ -2133,7 +2344,7 @@ type User struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Its name.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// Its roles, without "role:".
+	// Its roles, without "role:". For a provider's user they are those of its last login; each token has its own.
 	Roles []string `protobuf:"bytes,2,rep,name=roles,proto3" json:"roles,omitempty"`
 	// It has a password.
 	PasswordSet bool `protobuf:"varint,3,opt,name=password_set,json=passwordSet,proto3" json:"password_set,omitempty"`
@@ -2149,7 +2360,7 @@ type User struct {
 
 func (x *User) Reset() {
 	*x = User{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[27]
+	mi := &file_flotilla_v1_security_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2161,7 +2372,7 @@ func (x *User) String() string {
 func (*User) ProtoMessage() {}
 
 func (x *User) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[27]
+	mi := &file_flotilla_v1_security_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2174,7 +2385,7 @@ func (x *User) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use User.ProtoReflect.Descriptor instead.
 func (*User) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{27}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *User) GetName() string {
@@ -2232,7 +2443,7 @@ type ApiKey struct {
 
 func (x *ApiKey) Reset() {
 	*x = ApiKey{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[28]
+	mi := &file_flotilla_v1_security_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2244,7 +2455,7 @@ func (x *ApiKey) String() string {
 func (*ApiKey) ProtoMessage() {}
 
 func (x *ApiKey) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[28]
+	mi := &file_flotilla_v1_security_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2257,7 +2468,7 @@ func (x *ApiKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApiKey.ProtoReflect.Descriptor instead.
 func (*ApiKey) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{28}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ApiKey) GetKeyId() string {
@@ -2293,7 +2504,7 @@ type CreateUserRequest struct {
 
 func (x *CreateUserRequest) Reset() {
 	*x = CreateUserRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[29]
+	mi := &file_flotilla_v1_security_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2305,7 +2516,7 @@ func (x *CreateUserRequest) String() string {
 func (*CreateUserRequest) ProtoMessage() {}
 
 func (x *CreateUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[29]
+	mi := &file_flotilla_v1_security_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2318,7 +2529,7 @@ func (x *CreateUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateUserRequest.ProtoReflect.Descriptor instead.
 func (*CreateUserRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{29}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CreateUserRequest) GetUser() string {
@@ -2367,7 +2578,7 @@ type CreateUserResponse struct {
 
 func (x *CreateUserResponse) Reset() {
 	*x = CreateUserResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[30]
+	mi := &file_flotilla_v1_security_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2379,7 +2590,7 @@ func (x *CreateUserResponse) String() string {
 func (*CreateUserResponse) ProtoMessage() {}
 
 func (x *CreateUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[30]
+	mi := &file_flotilla_v1_security_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2392,7 +2603,7 @@ func (x *CreateUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateUserResponse.ProtoReflect.Descriptor instead.
 func (*CreateUserResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{30}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *CreateUserResponse) GetWarnings() []string {
@@ -2424,7 +2635,7 @@ type UpdateUserRequest struct {
 
 func (x *UpdateUserRequest) Reset() {
 	*x = UpdateUserRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[31]
+	mi := &file_flotilla_v1_security_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2436,7 +2647,7 @@ func (x *UpdateUserRequest) String() string {
 func (*UpdateUserRequest) ProtoMessage() {}
 
 func (x *UpdateUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[31]
+	mi := &file_flotilla_v1_security_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2449,7 +2660,7 @@ func (x *UpdateUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateUserRequest.ProtoReflect.Descriptor instead.
 func (*UpdateUserRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{31}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *UpdateUserRequest) GetUser() string {
@@ -2505,7 +2716,7 @@ type UpdateUserResponse struct {
 
 func (x *UpdateUserResponse) Reset() {
 	*x = UpdateUserResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[32]
+	mi := &file_flotilla_v1_security_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2517,7 +2728,7 @@ func (x *UpdateUserResponse) String() string {
 func (*UpdateUserResponse) ProtoMessage() {}
 
 func (x *UpdateUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[32]
+	mi := &file_flotilla_v1_security_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2530,7 +2741,7 @@ func (x *UpdateUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateUserResponse.ProtoReflect.Descriptor instead.
 func (*UpdateUserResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{32}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *UpdateUserResponse) GetWarnings() []string {
@@ -2553,7 +2764,7 @@ type DeleteUserRequest struct {
 
 func (x *DeleteUserRequest) Reset() {
 	*x = DeleteUserRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[33]
+	mi := &file_flotilla_v1_security_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2565,7 +2776,7 @@ func (x *DeleteUserRequest) String() string {
 func (*DeleteUserRequest) ProtoMessage() {}
 
 func (x *DeleteUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[33]
+	mi := &file_flotilla_v1_security_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2578,7 +2789,7 @@ func (x *DeleteUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteUserRequest.ProtoReflect.Descriptor instead.
 func (*DeleteUserRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{33}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *DeleteUserRequest) GetUser() string {
@@ -2606,7 +2817,7 @@ type DeleteUserResponse struct {
 
 func (x *DeleteUserResponse) Reset() {
 	*x = DeleteUserResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[34]
+	mi := &file_flotilla_v1_security_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2618,7 +2829,7 @@ func (x *DeleteUserResponse) String() string {
 func (*DeleteUserResponse) ProtoMessage() {}
 
 func (x *DeleteUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[34]
+	mi := &file_flotilla_v1_security_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2631,7 +2842,7 @@ func (x *DeleteUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteUserResponse.ProtoReflect.Descriptor instead.
 func (*DeleteUserResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{34}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *DeleteUserResponse) GetWarnings() []string {
@@ -2654,7 +2865,7 @@ type ListUsersRequest struct {
 
 func (x *ListUsersRequest) Reset() {
 	*x = ListUsersRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[35]
+	mi := &file_flotilla_v1_security_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2666,7 +2877,7 @@ func (x *ListUsersRequest) String() string {
 func (*ListUsersRequest) ProtoMessage() {}
 
 func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[35]
+	mi := &file_flotilla_v1_security_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2679,7 +2890,7 @@ func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersRequest.ProtoReflect.Descriptor instead.
 func (*ListUsersRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{35}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ListUsersRequest) GetPageSize() int32 {
@@ -2709,7 +2920,7 @@ type ListUsersResponse struct {
 
 func (x *ListUsersResponse) Reset() {
 	*x = ListUsersResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[36]
+	mi := &file_flotilla_v1_security_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2721,7 +2932,7 @@ func (x *ListUsersResponse) String() string {
 func (*ListUsersResponse) ProtoMessage() {}
 
 func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[36]
+	mi := &file_flotilla_v1_security_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2734,7 +2945,7 @@ func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersResponse.ProtoReflect.Descriptor instead.
 func (*ListUsersResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{36}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ListUsersResponse) GetUsers() []*User {
@@ -2762,7 +2973,7 @@ type CreateApiKeyRequest struct {
 
 func (x *CreateApiKeyRequest) Reset() {
 	*x = CreateApiKeyRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[37]
+	mi := &file_flotilla_v1_security_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2774,7 +2985,7 @@ func (x *CreateApiKeyRequest) String() string {
 func (*CreateApiKeyRequest) ProtoMessage() {}
 
 func (x *CreateApiKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[37]
+	mi := &file_flotilla_v1_security_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2787,7 +2998,7 @@ func (x *CreateApiKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateApiKeyRequest.ProtoReflect.Descriptor instead.
 func (*CreateApiKeyRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{37}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *CreateApiKeyRequest) GetUser() string {
@@ -2810,7 +3021,7 @@ type CreateApiKeyResponse struct {
 
 func (x *CreateApiKeyResponse) Reset() {
 	*x = CreateApiKeyResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[38]
+	mi := &file_flotilla_v1_security_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2822,7 +3033,7 @@ func (x *CreateApiKeyResponse) String() string {
 func (*CreateApiKeyResponse) ProtoMessage() {}
 
 func (x *CreateApiKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[38]
+	mi := &file_flotilla_v1_security_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2835,7 +3046,7 @@ func (x *CreateApiKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateApiKeyResponse.ProtoReflect.Descriptor instead.
 func (*CreateApiKeyResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{38}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *CreateApiKeyResponse) GetKeyId() string {
@@ -2867,7 +3078,7 @@ type DeleteApiKeyRequest struct {
 
 func (x *DeleteApiKeyRequest) Reset() {
 	*x = DeleteApiKeyRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[39]
+	mi := &file_flotilla_v1_security_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2879,7 +3090,7 @@ func (x *DeleteApiKeyRequest) String() string {
 func (*DeleteApiKeyRequest) ProtoMessage() {}
 
 func (x *DeleteApiKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[39]
+	mi := &file_flotilla_v1_security_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2892,7 +3103,7 @@ func (x *DeleteApiKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteApiKeyRequest.ProtoReflect.Descriptor instead.
 func (*DeleteApiKeyRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{39}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *DeleteApiKeyRequest) GetUser() string {
@@ -2925,7 +3136,7 @@ type DeleteApiKeyResponse struct {
 
 func (x *DeleteApiKeyResponse) Reset() {
 	*x = DeleteApiKeyResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[40]
+	mi := &file_flotilla_v1_security_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2937,7 +3148,7 @@ func (x *DeleteApiKeyResponse) String() string {
 func (*DeleteApiKeyResponse) ProtoMessage() {}
 
 func (x *DeleteApiKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[40]
+	mi := &file_flotilla_v1_security_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2950,7 +3161,7 @@ func (x *DeleteApiKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteApiKeyResponse.ProtoReflect.Descriptor instead.
 func (*DeleteApiKeyResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{40}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{41}
 }
 
 // Allows or denies one action on resources, whether they exist or not.
@@ -2975,7 +3186,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[41]
+	mi := &file_flotilla_v1_security_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2987,7 +3198,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[41]
+	mi := &file_flotilla_v1_security_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3000,7 +3211,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{41}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Grant) GetAction() Action {
@@ -3062,7 +3273,7 @@ type AddGrantsRequest struct {
 
 func (x *AddGrantsRequest) Reset() {
 	*x = AddGrantsRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[42]
+	mi := &file_flotilla_v1_security_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3074,7 +3285,7 @@ func (x *AddGrantsRequest) String() string {
 func (*AddGrantsRequest) ProtoMessage() {}
 
 func (x *AddGrantsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[42]
+	mi := &file_flotilla_v1_security_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3087,7 +3298,7 @@ func (x *AddGrantsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddGrantsRequest.ProtoReflect.Descriptor instead.
 func (*AddGrantsRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{42}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *AddGrantsRequest) GetSubject() string {
@@ -3129,7 +3340,7 @@ type AddGrantsResponse struct {
 
 func (x *AddGrantsResponse) Reset() {
 	*x = AddGrantsResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[43]
+	mi := &file_flotilla_v1_security_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3141,7 +3352,7 @@ func (x *AddGrantsResponse) String() string {
 func (*AddGrantsResponse) ProtoMessage() {}
 
 func (x *AddGrantsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[43]
+	mi := &file_flotilla_v1_security_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3154,7 +3365,7 @@ func (x *AddGrantsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddGrantsResponse.ProtoReflect.Descriptor instead.
 func (*AddGrantsResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{43}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *AddGrantsResponse) GetWarnings() []string {
@@ -3179,7 +3390,7 @@ type RemoveGrantsRequest struct {
 
 func (x *RemoveGrantsRequest) Reset() {
 	*x = RemoveGrantsRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[44]
+	mi := &file_flotilla_v1_security_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3191,7 +3402,7 @@ func (x *RemoveGrantsRequest) String() string {
 func (*RemoveGrantsRequest) ProtoMessage() {}
 
 func (x *RemoveGrantsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[44]
+	mi := &file_flotilla_v1_security_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3204,7 +3415,7 @@ func (x *RemoveGrantsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveGrantsRequest.ProtoReflect.Descriptor instead.
 func (*RemoveGrantsRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{44}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *RemoveGrantsRequest) GetSubject() string {
@@ -3237,7 +3448,7 @@ type RemoveGrantsResponse struct {
 
 func (x *RemoveGrantsResponse) Reset() {
 	*x = RemoveGrantsResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[45]
+	mi := &file_flotilla_v1_security_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3249,7 +3460,7 @@ func (x *RemoveGrantsResponse) String() string {
 func (*RemoveGrantsResponse) ProtoMessage() {}
 
 func (x *RemoveGrantsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[45]
+	mi := &file_flotilla_v1_security_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3262,7 +3473,7 @@ func (x *RemoveGrantsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveGrantsResponse.ProtoReflect.Descriptor instead.
 func (*RemoveGrantsResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{45}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{46}
 }
 
 // Asks for a page of subjects with their grants.
@@ -3280,7 +3491,7 @@ type ListGrantsRequest struct {
 
 func (x *ListGrantsRequest) Reset() {
 	*x = ListGrantsRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[46]
+	mi := &file_flotilla_v1_security_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3292,7 +3503,7 @@ func (x *ListGrantsRequest) String() string {
 func (*ListGrantsRequest) ProtoMessage() {}
 
 func (x *ListGrantsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[46]
+	mi := &file_flotilla_v1_security_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3305,7 +3516,7 @@ func (x *ListGrantsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGrantsRequest.ProtoReflect.Descriptor instead.
 func (*ListGrantsRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{46}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ListGrantsRequest) GetSubject() string {
@@ -3344,7 +3555,7 @@ type SubjectGrants struct {
 
 func (x *SubjectGrants) Reset() {
 	*x = SubjectGrants{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[47]
+	mi := &file_flotilla_v1_security_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3356,7 +3567,7 @@ func (x *SubjectGrants) String() string {
 func (*SubjectGrants) ProtoMessage() {}
 
 func (x *SubjectGrants) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[47]
+	mi := &file_flotilla_v1_security_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3369,7 +3580,7 @@ func (x *SubjectGrants) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubjectGrants.ProtoReflect.Descriptor instead.
 func (*SubjectGrants) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{47}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *SubjectGrants) GetSubject() string {
@@ -3406,7 +3617,7 @@ type ListGrantsResponse struct {
 
 func (x *ListGrantsResponse) Reset() {
 	*x = ListGrantsResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[48]
+	mi := &file_flotilla_v1_security_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3418,7 +3629,7 @@ func (x *ListGrantsResponse) String() string {
 func (*ListGrantsResponse) ProtoMessage() {}
 
 func (x *ListGrantsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[48]
+	mi := &file_flotilla_v1_security_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3431,7 +3642,7 @@ func (x *ListGrantsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGrantsResponse.ProtoReflect.Descriptor instead.
 func (*ListGrantsResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{48}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ListGrantsResponse) GetSubjects() []*SubjectGrants {
@@ -3463,7 +3674,7 @@ type CheckAccessRequest struct {
 
 func (x *CheckAccessRequest) Reset() {
 	*x = CheckAccessRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[49]
+	mi := &file_flotilla_v1_security_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3475,7 +3686,7 @@ func (x *CheckAccessRequest) String() string {
 func (*CheckAccessRequest) ProtoMessage() {}
 
 func (x *CheckAccessRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[49]
+	mi := &file_flotilla_v1_security_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3488,7 +3699,7 @@ func (x *CheckAccessRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckAccessRequest.ProtoReflect.Descriptor instead.
 func (*CheckAccessRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{49}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *CheckAccessRequest) GetUser() string {
@@ -3527,7 +3738,7 @@ type CheckAccessResponse struct {
 
 func (x *CheckAccessResponse) Reset() {
 	*x = CheckAccessResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[50]
+	mi := &file_flotilla_v1_security_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3539,7 +3750,7 @@ func (x *CheckAccessResponse) String() string {
 func (*CheckAccessResponse) ProtoMessage() {}
 
 func (x *CheckAccessResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[50]
+	mi := &file_flotilla_v1_security_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3552,7 +3763,7 @@ func (x *CheckAccessResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckAccessResponse.ProtoReflect.Descriptor instead.
 func (*CheckAccessResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{50}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *CheckAccessResponse) GetAllowed() bool {
@@ -3599,7 +3810,7 @@ type Quota struct {
 
 func (x *Quota) Reset() {
 	*x = Quota{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[51]
+	mi := &file_flotilla_v1_security_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3611,7 +3822,7 @@ func (x *Quota) String() string {
 func (*Quota) ProtoMessage() {}
 
 func (x *Quota) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[51]
+	mi := &file_flotilla_v1_security_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3624,7 +3835,7 @@ func (x *Quota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quota.ProtoReflect.Descriptor instead.
 func (*Quota) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{51}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Quota) GetInBytesPerSecond() int64 {
@@ -3670,7 +3881,7 @@ type SetQuotaRequest struct {
 
 func (x *SetQuotaRequest) Reset() {
 	*x = SetQuotaRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[52]
+	mi := &file_flotilla_v1_security_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3682,7 +3893,7 @@ func (x *SetQuotaRequest) String() string {
 func (*SetQuotaRequest) ProtoMessage() {}
 
 func (x *SetQuotaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[52]
+	mi := &file_flotilla_v1_security_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3695,7 +3906,7 @@ func (x *SetQuotaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetQuotaRequest.ProtoReflect.Descriptor instead.
 func (*SetQuotaRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{52}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SetQuotaRequest) GetUser() string {
@@ -3728,7 +3939,7 @@ type SetQuotaResponse struct {
 
 func (x *SetQuotaResponse) Reset() {
 	*x = SetQuotaResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[53]
+	mi := &file_flotilla_v1_security_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3740,7 +3951,7 @@ func (x *SetQuotaResponse) String() string {
 func (*SetQuotaResponse) ProtoMessage() {}
 
 func (x *SetQuotaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[53]
+	mi := &file_flotilla_v1_security_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3753,7 +3964,7 @@ func (x *SetQuotaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetQuotaResponse.ProtoReflect.Descriptor instead.
 func (*SetQuotaResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{53}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{54}
 }
 
 // Asks for a page of quotas.
@@ -3769,7 +3980,7 @@ type ListQuotasRequest struct {
 
 func (x *ListQuotasRequest) Reset() {
 	*x = ListQuotasRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[54]
+	mi := &file_flotilla_v1_security_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3781,7 +3992,7 @@ func (x *ListQuotasRequest) String() string {
 func (*ListQuotasRequest) ProtoMessage() {}
 
 func (x *ListQuotasRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[54]
+	mi := &file_flotilla_v1_security_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3794,7 +4005,7 @@ func (x *ListQuotasRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQuotasRequest.ProtoReflect.Descriptor instead.
 func (*ListQuotasRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{54}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ListQuotasRequest) GetPageSize() int32 {
@@ -3824,7 +4035,7 @@ type UserQuota struct {
 
 func (x *UserQuota) Reset() {
 	*x = UserQuota{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[55]
+	mi := &file_flotilla_v1_security_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3836,7 +4047,7 @@ func (x *UserQuota) String() string {
 func (*UserQuota) ProtoMessage() {}
 
 func (x *UserQuota) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[55]
+	mi := &file_flotilla_v1_security_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3849,7 +4060,7 @@ func (x *UserQuota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserQuota.ProtoReflect.Descriptor instead.
 func (*UserQuota) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{55}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *UserQuota) GetUser() string {
@@ -3879,7 +4090,7 @@ type ListQuotasResponse struct {
 
 func (x *ListQuotasResponse) Reset() {
 	*x = ListQuotasResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[56]
+	mi := &file_flotilla_v1_security_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3891,7 +4102,7 @@ func (x *ListQuotasResponse) String() string {
 func (*ListQuotasResponse) ProtoMessage() {}
 
 func (x *ListQuotasResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[56]
+	mi := &file_flotilla_v1_security_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3904,7 +4115,7 @@ func (x *ListQuotasResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQuotasResponse.ProtoReflect.Descriptor instead.
 func (*ListQuotasResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{56}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ListQuotasResponse) GetQuotas() []*UserQuota {
@@ -3948,7 +4159,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[57]
+	mi := &file_flotilla_v1_security_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3960,7 +4171,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[57]
+	mi := &file_flotilla_v1_security_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3973,7 +4184,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{57}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *AuditEvent) GetTimeMs() int64 {
@@ -4056,7 +4267,7 @@ type ListAuditEventsRequest struct {
 
 func (x *ListAuditEventsRequest) Reset() {
 	*x = ListAuditEventsRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[58]
+	mi := &file_flotilla_v1_security_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4068,7 +4279,7 @@ func (x *ListAuditEventsRequest) String() string {
 func (*ListAuditEventsRequest) ProtoMessage() {}
 
 func (x *ListAuditEventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[58]
+	mi := &file_flotilla_v1_security_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4081,7 +4292,7 @@ func (x *ListAuditEventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditEventsRequest.ProtoReflect.Descriptor instead.
 func (*ListAuditEventsRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{58}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ListAuditEventsRequest) GetSinceMs() int64 {
@@ -4125,7 +4336,7 @@ type ListAuditEventsResponse struct {
 
 func (x *ListAuditEventsResponse) Reset() {
 	*x = ListAuditEventsResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[59]
+	mi := &file_flotilla_v1_security_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4137,7 +4348,7 @@ func (x *ListAuditEventsResponse) String() string {
 func (*ListAuditEventsResponse) ProtoMessage() {}
 
 func (x *ListAuditEventsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[59]
+	mi := &file_flotilla_v1_security_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4150,7 +4361,7 @@ func (x *ListAuditEventsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditEventsResponse.ProtoReflect.Descriptor instead.
 func (*ListAuditEventsResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{59}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ListAuditEventsResponse) GetEvents() []*AuditEvent {
@@ -4178,7 +4389,7 @@ type GetTopicUsageRequest struct {
 
 func (x *GetTopicUsageRequest) Reset() {
 	*x = GetTopicUsageRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[60]
+	mi := &file_flotilla_v1_security_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4190,7 +4401,7 @@ func (x *GetTopicUsageRequest) String() string {
 func (*GetTopicUsageRequest) ProtoMessage() {}
 
 func (x *GetTopicUsageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[60]
+	mi := &file_flotilla_v1_security_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4203,7 +4414,7 @@ func (x *GetTopicUsageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTopicUsageRequest.ProtoReflect.Descriptor instead.
 func (*GetTopicUsageRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{60}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *GetTopicUsageRequest) GetTopic() *TopicRef {
@@ -4234,7 +4445,7 @@ type TopicUsage struct {
 
 func (x *TopicUsage) Reset() {
 	*x = TopicUsage{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[61]
+	mi := &file_flotilla_v1_security_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4246,7 +4457,7 @@ func (x *TopicUsage) String() string {
 func (*TopicUsage) ProtoMessage() {}
 
 func (x *TopicUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[61]
+	mi := &file_flotilla_v1_security_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4259,7 +4470,7 @@ func (x *TopicUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicUsage.ProtoReflect.Descriptor instead.
 func (*TopicUsage) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{61}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *TopicUsage) GetUser() string {
@@ -4317,7 +4528,7 @@ type GetTopicUsageResponse struct {
 
 func (x *GetTopicUsageResponse) Reset() {
 	*x = GetTopicUsageResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[62]
+	mi := &file_flotilla_v1_security_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4329,7 +4540,7 @@ func (x *GetTopicUsageResponse) String() string {
 func (*GetTopicUsageResponse) ProtoMessage() {}
 
 func (x *GetTopicUsageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[62]
+	mi := &file_flotilla_v1_security_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4342,7 +4553,7 @@ func (x *GetTopicUsageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTopicUsageResponse.ProtoReflect.Descriptor instead.
 func (*GetTopicUsageResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{62}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *GetTopicUsageResponse) GetUsages() []*TopicUsage {
@@ -4388,7 +4599,7 @@ type ExportedSubject struct {
 
 func (x *ExportedSubject) Reset() {
 	*x = ExportedSubject{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[63]
+	mi := &file_flotilla_v1_security_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4400,7 +4611,7 @@ func (x *ExportedSubject) String() string {
 func (*ExportedSubject) ProtoMessage() {}
 
 func (x *ExportedSubject) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[63]
+	mi := &file_flotilla_v1_security_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4413,7 +4624,7 @@ func (x *ExportedSubject) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportedSubject.ProtoReflect.Descriptor instead.
 func (*ExportedSubject) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{63}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ExportedSubject) GetSubject() string {
@@ -4503,7 +4714,7 @@ type ExportedPassword struct {
 
 func (x *ExportedPassword) Reset() {
 	*x = ExportedPassword{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[64]
+	mi := &file_flotilla_v1_security_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4515,7 +4726,7 @@ func (x *ExportedPassword) String() string {
 func (*ExportedPassword) ProtoMessage() {}
 
 func (x *ExportedPassword) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[64]
+	mi := &file_flotilla_v1_security_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4528,7 +4739,7 @@ func (x *ExportedPassword) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportedPassword.ProtoReflect.Descriptor instead.
 func (*ExportedPassword) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{64}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ExportedPassword) GetSalt() []byte {
@@ -4574,7 +4785,7 @@ type ExportedApiKey struct {
 
 func (x *ExportedApiKey) Reset() {
 	*x = ExportedApiKey{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[65]
+	mi := &file_flotilla_v1_security_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4586,7 +4797,7 @@ func (x *ExportedApiKey) String() string {
 func (*ExportedApiKey) ProtoMessage() {}
 
 func (x *ExportedApiKey) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[65]
+	mi := &file_flotilla_v1_security_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4599,7 +4810,7 @@ func (x *ExportedApiKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportedApiKey.ProtoReflect.Descriptor instead.
 func (*ExportedApiKey) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{65}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ExportedApiKey) GetKeyId() string {
@@ -4639,7 +4850,7 @@ type ExportAccessRequest struct {
 
 func (x *ExportAccessRequest) Reset() {
 	*x = ExportAccessRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[66]
+	mi := &file_flotilla_v1_security_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4651,7 +4862,7 @@ func (x *ExportAccessRequest) String() string {
 func (*ExportAccessRequest) ProtoMessage() {}
 
 func (x *ExportAccessRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[66]
+	mi := &file_flotilla_v1_security_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4664,7 +4875,7 @@ func (x *ExportAccessRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportAccessRequest.ProtoReflect.Descriptor instead.
 func (*ExportAccessRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{66}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ExportAccessRequest) GetPageSize() int32 {
@@ -4704,7 +4915,7 @@ type ExportAccessResponse struct {
 
 func (x *ExportAccessResponse) Reset() {
 	*x = ExportAccessResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[67]
+	mi := &file_flotilla_v1_security_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4716,7 +4927,7 @@ func (x *ExportAccessResponse) String() string {
 func (*ExportAccessResponse) ProtoMessage() {}
 
 func (x *ExportAccessResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[67]
+	mi := &file_flotilla_v1_security_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4729,7 +4940,7 @@ func (x *ExportAccessResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportAccessResponse.ProtoReflect.Descriptor instead.
 func (*ExportAccessResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{67}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ExportAccessResponse) GetSubjects() []*ExportedSubject {
@@ -4770,7 +4981,7 @@ type ImportAccessRequest struct {
 
 func (x *ImportAccessRequest) Reset() {
 	*x = ImportAccessRequest{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[68]
+	mi := &file_flotilla_v1_security_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4782,7 +4993,7 @@ func (x *ImportAccessRequest) String() string {
 func (*ImportAccessRequest) ProtoMessage() {}
 
 func (x *ImportAccessRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[68]
+	mi := &file_flotilla_v1_security_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4795,7 +5006,7 @@ func (x *ImportAccessRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportAccessRequest.ProtoReflect.Descriptor instead.
 func (*ImportAccessRequest) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{68}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ImportAccessRequest) GetOriginClusterId() string {
@@ -4840,7 +5051,7 @@ type ImportAccessResponse struct {
 
 func (x *ImportAccessResponse) Reset() {
 	*x = ImportAccessResponse{}
-	mi := &file_flotilla_v1_security_proto_msgTypes[69]
+	mi := &file_flotilla_v1_security_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4852,7 +5063,7 @@ func (x *ImportAccessResponse) String() string {
 func (*ImportAccessResponse) ProtoMessage() {}
 
 func (x *ImportAccessResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flotilla_v1_security_proto_msgTypes[69]
+	mi := &file_flotilla_v1_security_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4865,7 +5076,7 @@ func (x *ImportAccessResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportAccessResponse.ProtoReflect.Descriptor instead.
 func (*ImportAccessResponse) Descriptor() ([]byte, []int) {
-	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{69}
+	return file_flotilla_v1_security_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ImportAccessResponse) GetChangedSubjects() []string {
@@ -4907,7 +5118,7 @@ const file_flotilla_v1_security_proto_rawDesc = "" +
 	"\rrefresh_token\x18\x03 \x01(\tR\frefreshToken\"\x1c\n" +
 	"\x1aListSignInProvidersRequest\"X\n" +
 	"\x1bListSignInProvidersResponse\x129\n" +
-	"\tproviders\x18\x01 \x03(\v2\x1b.flotilla.v1.SignInProviderR\tproviders\"\xba\x02\n" +
+	"\tproviders\x18\x01 \x03(\v2\x1b.flotilla.v1.SignInProviderR\tproviders\"\xd2\x02\n" +
 	"\x0eSignInProvider\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06issuer\x18\x02 \x01(\tR\x06issuer\x12\x1b\n" +
@@ -4916,7 +5127,8 @@ const file_flotilla_v1_security_proto_rawDesc = "" +
 	"\x16authorization_endpoint\x18\x05 \x01(\tR\x15authorizationEndpoint\x12B\n" +
 	"\x1ddevice_authorization_endpoint\x18\x06 \x01(\tR\x1bdeviceAuthorizationEndpoint\x12%\n" +
 	"\x0etoken_endpoint\x18\a \x01(\tR\rtokenEndpoint\x12'\n" +
-	"\x0fca_certificates\x18\b \x01(\tR\x0ecaCertificates\"<\n" +
+	"\x0fca_certificates\x18\b \x01(\tR\x0ecaCertificates\x12\x16\n" +
+	"\x06prompt\x18\t \x01(\tR\x06prompt\"<\n" +
 	"\x13ExplainTokenRequest\x12%\n" +
 	"\x0eprovider_token\x18\x01 \x01(\tR\rproviderToken\"c\n" +
 	"\x14ExplainTokenResponse\x12\x1a\n" +
@@ -4967,7 +5179,7 @@ const file_flotilla_v1_security_proto_rawDesc = "" +
 	"\x0fGetAuthResponse\x125\n" +
 	"\bsettings\x18\x01 \x01(\v2\x19.flotilla.v1.AuthSettingsR\bsettings\x12&\n" +
 	"\x0eadministrators\x18\x02 \x03(\tR\x0eadministrators\x12;\n" +
-	"\tproviders\x18\x03 \x03(\v2\x1d.flotilla.v1.IdentityProviderR\tproviders\"\xf9\x02\n" +
+	"\tproviders\x18\x03 \x03(\v2\x1d.flotilla.v1.IdentityProviderR\tproviders\"\xfe\x05\n" +
 	"\x10IdentityProvider\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06issuer\x18\x02 \x01(\tR\x06issuer\x12\x1a\n" +
@@ -4983,10 +5195,23 @@ const file_flotilla_v1_security_proto_rawDesc = "" +
 	"\n" +
 	"key_source\x18\n" +
 	" \x01(\x0e2\x16.flotilla.v1.KeySourceR\tkeySource\x12\x12\n" +
-	"\x04keys\x18\v \x01(\tR\x04keys\"4\n" +
+	"\x04keys\x18\v \x01(\tR\x04keys\x12'\n" +
+	"\x0fother_audiences\x18\f \x03(\tR\x0eotherAudiences\x12.\n" +
+	"\x13fallback_name_claim\x18\r \x01(\tR\x11fallbackNameClaim\x12%\n" +
+	"\x0eidentity_claim\x18\x0e \x01(\tR\ridentityClaim\x12)\n" +
+	"\x10groups_separator\x18\x0f \x01(\tR\x0fgroupsSeparator\x12C\n" +
+	"\x0frequired_claims\x18\x10 \x03(\v2\x1a.flotilla.v1.RequiredClaimR\x0erequiredClaims\x12#\n" +
+	"\rrole_required\x18\x11 \x01(\bR\froleRequired\x12\x19\n" +
+	"\bkeys_url\x18\x12 \x01(\tR\akeysUrl\x12\x16\n" +
+	"\x06prompt\x18\x13 \x01(\tR\x06prompt\x12;\n" +
+	"\fbound_tokens\x18\x14 \x01(\x0e2\x18.flotilla.v1.BoundTokensR\vboundTokens\";\n" +
+	"\rRequiredClaim\x12\x14\n" +
+	"\x05claim\x18\x01 \x01(\tR\x05claim\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value\"L\n" +
 	"\bRoleRule\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x12\n" +
-	"\x04role\x18\x02 \x01(\tR\x04role\"i\n" +
+	"\x04role\x18\x02 \x01(\tR\x04role\x12\x16\n" +
+	"\x06prefix\x18\x03 \x01(\bR\x06prefix\"i\n" +
 	"\x12SetProviderRequest\x129\n" +
 	"\bprovider\x18\x01 \x01(\v2\x1d.flotilla.v1.IdentityProviderR\bprovider\x12\x18\n" +
 	"\areplace\x18\x02 \x01(\bR\areplace\"1\n" +
@@ -5207,7 +5432,11 @@ const file_flotilla_v1_security_proto_rawDesc = "" +
 	"\x15AUTH_MODE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rAUTH_MODE_OFF\x10\x01\x12\x13\n" +
 	"\x0fAUTH_MODE_TRIAL\x10\x02\x12\x10\n" +
-	"\fAUTH_MODE_ON\x10\x03*s\n" +
+	"\fAUTH_MODE_ON\x10\x03*]\n" +
+	"\vBoundTokens\x12\x1c\n" +
+	"\x18BOUND_TOKENS_UNSPECIFIED\x10\x00\x12\x17\n" +
+	"\x13BOUND_TOKENS_REFUSE\x10\x01\x12\x17\n" +
+	"\x13BOUND_TOKENS_ACCEPT\x10\x02*s\n" +
 	"\tKeySource\x12\x1a\n" +
 	"\x16KEY_SOURCE_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14KEY_SOURCE_DISCOVERY\x10\x01\x12\x15\n" +
@@ -5301,187 +5530,191 @@ func file_flotilla_v1_security_proto_rawDescGZIP() []byte {
 	return file_flotilla_v1_security_proto_rawDescData
 }
 
-var file_flotilla_v1_security_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_flotilla_v1_security_proto_msgTypes = make([]protoimpl.MessageInfo, 70)
+var file_flotilla_v1_security_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
+var file_flotilla_v1_security_proto_msgTypes = make([]protoimpl.MessageInfo, 71)
 var file_flotilla_v1_security_proto_goTypes = []any{
 	(ScramMechanism)(0),                 // 0: flotilla.v1.ScramMechanism
 	(AuthMode)(0),                       // 1: flotilla.v1.AuthMode
-	(KeySource)(0),                      // 2: flotilla.v1.KeySource
-	(Action)(0),                         // 3: flotilla.v1.Action
-	(ResourceKind)(0),                   // 4: flotilla.v1.ResourceKind
-	(AuditKind)(0),                      // 5: flotilla.v1.AuditKind
-	(*LoginRequest)(nil),                // 6: flotilla.v1.LoginRequest
-	(*ProviderGrant)(nil),               // 7: flotilla.v1.ProviderGrant
-	(*LoginResponse)(nil),               // 8: flotilla.v1.LoginResponse
-	(*ListSignInProvidersRequest)(nil),  // 9: flotilla.v1.ListSignInProvidersRequest
-	(*ListSignInProvidersResponse)(nil), // 10: flotilla.v1.ListSignInProvidersResponse
-	(*SignInProvider)(nil),              // 11: flotilla.v1.SignInProvider
-	(*ExplainTokenRequest)(nil),         // 12: flotilla.v1.ExplainTokenRequest
-	(*ExplainTokenResponse)(nil),        // 13: flotilla.v1.ExplainTokenResponse
-	(*TokenCheck)(nil),                  // 14: flotilla.v1.TokenCheck
-	(*AuthenticateRequest)(nil),         // 15: flotilla.v1.AuthenticateRequest
-	(*AuthenticateResponse)(nil),        // 16: flotilla.v1.AuthenticateResponse
-	(*LoginScramRequest)(nil),           // 17: flotilla.v1.LoginScramRequest
-	(*ScramCredential)(nil),             // 18: flotilla.v1.ScramCredential
-	(*LoginScramResponse)(nil),          // 19: flotilla.v1.LoginScramResponse
-	(*GetIdentityRequest)(nil),          // 20: flotilla.v1.GetIdentityRequest
-	(*GetIdentityResponse)(nil),         // 21: flotilla.v1.GetIdentityResponse
-	(*AuthSettings)(nil),                // 22: flotilla.v1.AuthSettings
-	(*GetAuthRequest)(nil),              // 23: flotilla.v1.GetAuthRequest
-	(*GetAuthResponse)(nil),             // 24: flotilla.v1.GetAuthResponse
-	(*IdentityProvider)(nil),            // 25: flotilla.v1.IdentityProvider
-	(*RoleRule)(nil),                    // 26: flotilla.v1.RoleRule
-	(*SetProviderRequest)(nil),          // 27: flotilla.v1.SetProviderRequest
-	(*SetProviderResponse)(nil),         // 28: flotilla.v1.SetProviderResponse
-	(*DeleteProviderRequest)(nil),       // 29: flotilla.v1.DeleteProviderRequest
-	(*DeleteProviderResponse)(nil),      // 30: flotilla.v1.DeleteProviderResponse
-	(*UpdateAuthRequest)(nil),           // 31: flotilla.v1.UpdateAuthRequest
-	(*UpdateAuthResponse)(nil),          // 32: flotilla.v1.UpdateAuthResponse
-	(*User)(nil),                        // 33: flotilla.v1.User
-	(*ApiKey)(nil),                      // 34: flotilla.v1.ApiKey
-	(*CreateUserRequest)(nil),           // 35: flotilla.v1.CreateUserRequest
-	(*CreateUserResponse)(nil),          // 36: flotilla.v1.CreateUserResponse
-	(*UpdateUserRequest)(nil),           // 37: flotilla.v1.UpdateUserRequest
-	(*UpdateUserResponse)(nil),          // 38: flotilla.v1.UpdateUserResponse
-	(*DeleteUserRequest)(nil),           // 39: flotilla.v1.DeleteUserRequest
-	(*DeleteUserResponse)(nil),          // 40: flotilla.v1.DeleteUserResponse
-	(*ListUsersRequest)(nil),            // 41: flotilla.v1.ListUsersRequest
-	(*ListUsersResponse)(nil),           // 42: flotilla.v1.ListUsersResponse
-	(*CreateApiKeyRequest)(nil),         // 43: flotilla.v1.CreateApiKeyRequest
-	(*CreateApiKeyResponse)(nil),        // 44: flotilla.v1.CreateApiKeyResponse
-	(*DeleteApiKeyRequest)(nil),         // 45: flotilla.v1.DeleteApiKeyRequest
-	(*DeleteApiKeyResponse)(nil),        // 46: flotilla.v1.DeleteApiKeyResponse
-	(*Grant)(nil),                       // 47: flotilla.v1.Grant
-	(*AddGrantsRequest)(nil),            // 48: flotilla.v1.AddGrantsRequest
-	(*AddGrantsResponse)(nil),           // 49: flotilla.v1.AddGrantsResponse
-	(*RemoveGrantsRequest)(nil),         // 50: flotilla.v1.RemoveGrantsRequest
-	(*RemoveGrantsResponse)(nil),        // 51: flotilla.v1.RemoveGrantsResponse
-	(*ListGrantsRequest)(nil),           // 52: flotilla.v1.ListGrantsRequest
-	(*SubjectGrants)(nil),               // 53: flotilla.v1.SubjectGrants
-	(*ListGrantsResponse)(nil),          // 54: flotilla.v1.ListGrantsResponse
-	(*CheckAccessRequest)(nil),          // 55: flotilla.v1.CheckAccessRequest
-	(*CheckAccessResponse)(nil),         // 56: flotilla.v1.CheckAccessResponse
-	(*Quota)(nil),                       // 57: flotilla.v1.Quota
-	(*SetQuotaRequest)(nil),             // 58: flotilla.v1.SetQuotaRequest
-	(*SetQuotaResponse)(nil),            // 59: flotilla.v1.SetQuotaResponse
-	(*ListQuotasRequest)(nil),           // 60: flotilla.v1.ListQuotasRequest
-	(*UserQuota)(nil),                   // 61: flotilla.v1.UserQuota
-	(*ListQuotasResponse)(nil),          // 62: flotilla.v1.ListQuotasResponse
-	(*AuditEvent)(nil),                  // 63: flotilla.v1.AuditEvent
-	(*ListAuditEventsRequest)(nil),      // 64: flotilla.v1.ListAuditEventsRequest
-	(*ListAuditEventsResponse)(nil),     // 65: flotilla.v1.ListAuditEventsResponse
-	(*GetTopicUsageRequest)(nil),        // 66: flotilla.v1.GetTopicUsageRequest
-	(*TopicUsage)(nil),                  // 67: flotilla.v1.TopicUsage
-	(*GetTopicUsageResponse)(nil),       // 68: flotilla.v1.GetTopicUsageResponse
-	(*ExportedSubject)(nil),             // 69: flotilla.v1.ExportedSubject
-	(*ExportedPassword)(nil),            // 70: flotilla.v1.ExportedPassword
-	(*ExportedApiKey)(nil),              // 71: flotilla.v1.ExportedApiKey
-	(*ExportAccessRequest)(nil),         // 72: flotilla.v1.ExportAccessRequest
-	(*ExportAccessResponse)(nil),        // 73: flotilla.v1.ExportAccessResponse
-	(*ImportAccessRequest)(nil),         // 74: flotilla.v1.ImportAccessRequest
-	(*ImportAccessResponse)(nil),        // 75: flotilla.v1.ImportAccessResponse
-	(*TopicRef)(nil),                    // 76: flotilla.v1.TopicRef
+	(BoundTokens)(0),                    // 2: flotilla.v1.BoundTokens
+	(KeySource)(0),                      // 3: flotilla.v1.KeySource
+	(Action)(0),                         // 4: flotilla.v1.Action
+	(ResourceKind)(0),                   // 5: flotilla.v1.ResourceKind
+	(AuditKind)(0),                      // 6: flotilla.v1.AuditKind
+	(*LoginRequest)(nil),                // 7: flotilla.v1.LoginRequest
+	(*ProviderGrant)(nil),               // 8: flotilla.v1.ProviderGrant
+	(*LoginResponse)(nil),               // 9: flotilla.v1.LoginResponse
+	(*ListSignInProvidersRequest)(nil),  // 10: flotilla.v1.ListSignInProvidersRequest
+	(*ListSignInProvidersResponse)(nil), // 11: flotilla.v1.ListSignInProvidersResponse
+	(*SignInProvider)(nil),              // 12: flotilla.v1.SignInProvider
+	(*ExplainTokenRequest)(nil),         // 13: flotilla.v1.ExplainTokenRequest
+	(*ExplainTokenResponse)(nil),        // 14: flotilla.v1.ExplainTokenResponse
+	(*TokenCheck)(nil),                  // 15: flotilla.v1.TokenCheck
+	(*AuthenticateRequest)(nil),         // 16: flotilla.v1.AuthenticateRequest
+	(*AuthenticateResponse)(nil),        // 17: flotilla.v1.AuthenticateResponse
+	(*LoginScramRequest)(nil),           // 18: flotilla.v1.LoginScramRequest
+	(*ScramCredential)(nil),             // 19: flotilla.v1.ScramCredential
+	(*LoginScramResponse)(nil),          // 20: flotilla.v1.LoginScramResponse
+	(*GetIdentityRequest)(nil),          // 21: flotilla.v1.GetIdentityRequest
+	(*GetIdentityResponse)(nil),         // 22: flotilla.v1.GetIdentityResponse
+	(*AuthSettings)(nil),                // 23: flotilla.v1.AuthSettings
+	(*GetAuthRequest)(nil),              // 24: flotilla.v1.GetAuthRequest
+	(*GetAuthResponse)(nil),             // 25: flotilla.v1.GetAuthResponse
+	(*IdentityProvider)(nil),            // 26: flotilla.v1.IdentityProvider
+	(*RequiredClaim)(nil),               // 27: flotilla.v1.RequiredClaim
+	(*RoleRule)(nil),                    // 28: flotilla.v1.RoleRule
+	(*SetProviderRequest)(nil),          // 29: flotilla.v1.SetProviderRequest
+	(*SetProviderResponse)(nil),         // 30: flotilla.v1.SetProviderResponse
+	(*DeleteProviderRequest)(nil),       // 31: flotilla.v1.DeleteProviderRequest
+	(*DeleteProviderResponse)(nil),      // 32: flotilla.v1.DeleteProviderResponse
+	(*UpdateAuthRequest)(nil),           // 33: flotilla.v1.UpdateAuthRequest
+	(*UpdateAuthResponse)(nil),          // 34: flotilla.v1.UpdateAuthResponse
+	(*User)(nil),                        // 35: flotilla.v1.User
+	(*ApiKey)(nil),                      // 36: flotilla.v1.ApiKey
+	(*CreateUserRequest)(nil),           // 37: flotilla.v1.CreateUserRequest
+	(*CreateUserResponse)(nil),          // 38: flotilla.v1.CreateUserResponse
+	(*UpdateUserRequest)(nil),           // 39: flotilla.v1.UpdateUserRequest
+	(*UpdateUserResponse)(nil),          // 40: flotilla.v1.UpdateUserResponse
+	(*DeleteUserRequest)(nil),           // 41: flotilla.v1.DeleteUserRequest
+	(*DeleteUserResponse)(nil),          // 42: flotilla.v1.DeleteUserResponse
+	(*ListUsersRequest)(nil),            // 43: flotilla.v1.ListUsersRequest
+	(*ListUsersResponse)(nil),           // 44: flotilla.v1.ListUsersResponse
+	(*CreateApiKeyRequest)(nil),         // 45: flotilla.v1.CreateApiKeyRequest
+	(*CreateApiKeyResponse)(nil),        // 46: flotilla.v1.CreateApiKeyResponse
+	(*DeleteApiKeyRequest)(nil),         // 47: flotilla.v1.DeleteApiKeyRequest
+	(*DeleteApiKeyResponse)(nil),        // 48: flotilla.v1.DeleteApiKeyResponse
+	(*Grant)(nil),                       // 49: flotilla.v1.Grant
+	(*AddGrantsRequest)(nil),            // 50: flotilla.v1.AddGrantsRequest
+	(*AddGrantsResponse)(nil),           // 51: flotilla.v1.AddGrantsResponse
+	(*RemoveGrantsRequest)(nil),         // 52: flotilla.v1.RemoveGrantsRequest
+	(*RemoveGrantsResponse)(nil),        // 53: flotilla.v1.RemoveGrantsResponse
+	(*ListGrantsRequest)(nil),           // 54: flotilla.v1.ListGrantsRequest
+	(*SubjectGrants)(nil),               // 55: flotilla.v1.SubjectGrants
+	(*ListGrantsResponse)(nil),          // 56: flotilla.v1.ListGrantsResponse
+	(*CheckAccessRequest)(nil),          // 57: flotilla.v1.CheckAccessRequest
+	(*CheckAccessResponse)(nil),         // 58: flotilla.v1.CheckAccessResponse
+	(*Quota)(nil),                       // 59: flotilla.v1.Quota
+	(*SetQuotaRequest)(nil),             // 60: flotilla.v1.SetQuotaRequest
+	(*SetQuotaResponse)(nil),            // 61: flotilla.v1.SetQuotaResponse
+	(*ListQuotasRequest)(nil),           // 62: flotilla.v1.ListQuotasRequest
+	(*UserQuota)(nil),                   // 63: flotilla.v1.UserQuota
+	(*ListQuotasResponse)(nil),          // 64: flotilla.v1.ListQuotasResponse
+	(*AuditEvent)(nil),                  // 65: flotilla.v1.AuditEvent
+	(*ListAuditEventsRequest)(nil),      // 66: flotilla.v1.ListAuditEventsRequest
+	(*ListAuditEventsResponse)(nil),     // 67: flotilla.v1.ListAuditEventsResponse
+	(*GetTopicUsageRequest)(nil),        // 68: flotilla.v1.GetTopicUsageRequest
+	(*TopicUsage)(nil),                  // 69: flotilla.v1.TopicUsage
+	(*GetTopicUsageResponse)(nil),       // 70: flotilla.v1.GetTopicUsageResponse
+	(*ExportedSubject)(nil),             // 71: flotilla.v1.ExportedSubject
+	(*ExportedPassword)(nil),            // 72: flotilla.v1.ExportedPassword
+	(*ExportedApiKey)(nil),              // 73: flotilla.v1.ExportedApiKey
+	(*ExportAccessRequest)(nil),         // 74: flotilla.v1.ExportAccessRequest
+	(*ExportAccessResponse)(nil),        // 75: flotilla.v1.ExportAccessResponse
+	(*ImportAccessRequest)(nil),         // 76: flotilla.v1.ImportAccessRequest
+	(*ImportAccessResponse)(nil),        // 77: flotilla.v1.ImportAccessResponse
+	(*TopicRef)(nil),                    // 78: flotilla.v1.TopicRef
 }
 var file_flotilla_v1_security_proto_depIdxs = []int32{
-	7,  // 0: flotilla.v1.LoginRequest.provider_grant:type_name -> flotilla.v1.ProviderGrant
-	11, // 1: flotilla.v1.ListSignInProvidersResponse.providers:type_name -> flotilla.v1.SignInProvider
-	14, // 2: flotilla.v1.ExplainTokenResponse.checks:type_name -> flotilla.v1.TokenCheck
+	8,  // 0: flotilla.v1.LoginRequest.provider_grant:type_name -> flotilla.v1.ProviderGrant
+	12, // 1: flotilla.v1.ListSignInProvidersResponse.providers:type_name -> flotilla.v1.SignInProvider
+	15, // 2: flotilla.v1.ExplainTokenResponse.checks:type_name -> flotilla.v1.TokenCheck
 	0,  // 3: flotilla.v1.LoginScramRequest.mechanism:type_name -> flotilla.v1.ScramMechanism
 	0,  // 4: flotilla.v1.ScramCredential.mechanism:type_name -> flotilla.v1.ScramMechanism
 	1,  // 5: flotilla.v1.GetIdentityResponse.mode:type_name -> flotilla.v1.AuthMode
-	47, // 6: flotilla.v1.GetIdentityResponse.grants:type_name -> flotilla.v1.Grant
+	49, // 6: flotilla.v1.GetIdentityResponse.grants:type_name -> flotilla.v1.Grant
 	1,  // 7: flotilla.v1.AuthSettings.mode:type_name -> flotilla.v1.AuthMode
-	22, // 8: flotilla.v1.GetAuthResponse.settings:type_name -> flotilla.v1.AuthSettings
-	25, // 9: flotilla.v1.GetAuthResponse.providers:type_name -> flotilla.v1.IdentityProvider
-	26, // 10: flotilla.v1.IdentityProvider.role_rules:type_name -> flotilla.v1.RoleRule
-	2,  // 11: flotilla.v1.IdentityProvider.key_source:type_name -> flotilla.v1.KeySource
-	25, // 12: flotilla.v1.SetProviderRequest.provider:type_name -> flotilla.v1.IdentityProvider
-	22, // 13: flotilla.v1.UpdateAuthRequest.settings:type_name -> flotilla.v1.AuthSettings
-	34, // 14: flotilla.v1.User.keys:type_name -> flotilla.v1.ApiKey
-	18, // 15: flotilla.v1.User.scram_credentials:type_name -> flotilla.v1.ScramCredential
-	18, // 16: flotilla.v1.CreateUserRequest.scram_credentials:type_name -> flotilla.v1.ScramCredential
-	18, // 17: flotilla.v1.UpdateUserRequest.scram_credentials:type_name -> flotilla.v1.ScramCredential
-	33, // 18: flotilla.v1.ListUsersResponse.users:type_name -> flotilla.v1.User
-	3,  // 19: flotilla.v1.Grant.action:type_name -> flotilla.v1.Action
-	4,  // 20: flotilla.v1.Grant.kind:type_name -> flotilla.v1.ResourceKind
-	47, // 21: flotilla.v1.AddGrantsRequest.grants:type_name -> flotilla.v1.Grant
-	47, // 22: flotilla.v1.RemoveGrantsRequest.grants:type_name -> flotilla.v1.Grant
-	47, // 23: flotilla.v1.SubjectGrants.grants:type_name -> flotilla.v1.Grant
-	47, // 24: flotilla.v1.SubjectGrants.dangling_grants:type_name -> flotilla.v1.Grant
-	53, // 25: flotilla.v1.ListGrantsResponse.subjects:type_name -> flotilla.v1.SubjectGrants
-	47, // 26: flotilla.v1.CheckAccessRequest.wanted:type_name -> flotilla.v1.Grant
-	47, // 27: flotilla.v1.CheckAccessRequest.batch:type_name -> flotilla.v1.Grant
-	57, // 28: flotilla.v1.SetQuotaRequest.quota:type_name -> flotilla.v1.Quota
-	57, // 29: flotilla.v1.UserQuota.quota:type_name -> flotilla.v1.Quota
-	61, // 30: flotilla.v1.ListQuotasResponse.quotas:type_name -> flotilla.v1.UserQuota
-	5,  // 31: flotilla.v1.AuditEvent.kind:type_name -> flotilla.v1.AuditKind
-	63, // 32: flotilla.v1.ListAuditEventsResponse.events:type_name -> flotilla.v1.AuditEvent
-	76, // 33: flotilla.v1.GetTopicUsageRequest.topic:type_name -> flotilla.v1.TopicRef
-	67, // 34: flotilla.v1.GetTopicUsageResponse.usages:type_name -> flotilla.v1.TopicUsage
-	47, // 35: flotilla.v1.ExportedSubject.grants:type_name -> flotilla.v1.Grant
-	70, // 36: flotilla.v1.ExportedSubject.password:type_name -> flotilla.v1.ExportedPassword
-	70, // 37: flotilla.v1.ExportedSubject.password_sha512:type_name -> flotilla.v1.ExportedPassword
-	71, // 38: flotilla.v1.ExportedSubject.keys:type_name -> flotilla.v1.ExportedApiKey
-	57, // 39: flotilla.v1.ExportedSubject.quota:type_name -> flotilla.v1.Quota
-	69, // 40: flotilla.v1.ExportAccessResponse.subjects:type_name -> flotilla.v1.ExportedSubject
-	69, // 41: flotilla.v1.ImportAccessRequest.subjects:type_name -> flotilla.v1.ExportedSubject
-	6,  // 42: flotilla.v1.LoginService.Login:input_type -> flotilla.v1.LoginRequest
-	15, // 43: flotilla.v1.LoginService.Authenticate:input_type -> flotilla.v1.AuthenticateRequest
-	17, // 44: flotilla.v1.LoginService.LoginScram:input_type -> flotilla.v1.LoginScramRequest
-	9,  // 45: flotilla.v1.LoginService.ListSignInProviders:input_type -> flotilla.v1.ListSignInProvidersRequest
-	12, // 46: flotilla.v1.LoginService.ExplainToken:input_type -> flotilla.v1.ExplainTokenRequest
-	20, // 47: flotilla.v1.LoginService.GetIdentity:input_type -> flotilla.v1.GetIdentityRequest
-	23, // 48: flotilla.v1.SecurityService.GetAuth:input_type -> flotilla.v1.GetAuthRequest
-	31, // 49: flotilla.v1.SecurityService.UpdateAuth:input_type -> flotilla.v1.UpdateAuthRequest
-	27, // 50: flotilla.v1.SecurityService.SetProvider:input_type -> flotilla.v1.SetProviderRequest
-	29, // 51: flotilla.v1.SecurityService.DeleteProvider:input_type -> flotilla.v1.DeleteProviderRequest
-	35, // 52: flotilla.v1.SecurityService.CreateUser:input_type -> flotilla.v1.CreateUserRequest
-	37, // 53: flotilla.v1.SecurityService.UpdateUser:input_type -> flotilla.v1.UpdateUserRequest
-	39, // 54: flotilla.v1.SecurityService.DeleteUser:input_type -> flotilla.v1.DeleteUserRequest
-	41, // 55: flotilla.v1.SecurityService.ListUsers:input_type -> flotilla.v1.ListUsersRequest
-	43, // 56: flotilla.v1.SecurityService.CreateApiKey:input_type -> flotilla.v1.CreateApiKeyRequest
-	45, // 57: flotilla.v1.SecurityService.DeleteApiKey:input_type -> flotilla.v1.DeleteApiKeyRequest
-	48, // 58: flotilla.v1.SecurityService.AddGrants:input_type -> flotilla.v1.AddGrantsRequest
-	50, // 59: flotilla.v1.SecurityService.RemoveGrants:input_type -> flotilla.v1.RemoveGrantsRequest
-	52, // 60: flotilla.v1.SecurityService.ListGrants:input_type -> flotilla.v1.ListGrantsRequest
-	55, // 61: flotilla.v1.SecurityService.CheckAccess:input_type -> flotilla.v1.CheckAccessRequest
-	58, // 62: flotilla.v1.SecurityService.SetQuota:input_type -> flotilla.v1.SetQuotaRequest
-	60, // 63: flotilla.v1.SecurityService.ListQuotas:input_type -> flotilla.v1.ListQuotasRequest
-	64, // 64: flotilla.v1.SecurityService.ListAuditEvents:input_type -> flotilla.v1.ListAuditEventsRequest
-	66, // 65: flotilla.v1.SecurityService.GetTopicUsage:input_type -> flotilla.v1.GetTopicUsageRequest
-	72, // 66: flotilla.v1.SecurityService.ExportAccess:input_type -> flotilla.v1.ExportAccessRequest
-	74, // 67: flotilla.v1.SecurityService.ImportAccess:input_type -> flotilla.v1.ImportAccessRequest
-	8,  // 68: flotilla.v1.LoginService.Login:output_type -> flotilla.v1.LoginResponse
-	16, // 69: flotilla.v1.LoginService.Authenticate:output_type -> flotilla.v1.AuthenticateResponse
-	19, // 70: flotilla.v1.LoginService.LoginScram:output_type -> flotilla.v1.LoginScramResponse
-	10, // 71: flotilla.v1.LoginService.ListSignInProviders:output_type -> flotilla.v1.ListSignInProvidersResponse
-	13, // 72: flotilla.v1.LoginService.ExplainToken:output_type -> flotilla.v1.ExplainTokenResponse
-	21, // 73: flotilla.v1.LoginService.GetIdentity:output_type -> flotilla.v1.GetIdentityResponse
-	24, // 74: flotilla.v1.SecurityService.GetAuth:output_type -> flotilla.v1.GetAuthResponse
-	32, // 75: flotilla.v1.SecurityService.UpdateAuth:output_type -> flotilla.v1.UpdateAuthResponse
-	28, // 76: flotilla.v1.SecurityService.SetProvider:output_type -> flotilla.v1.SetProviderResponse
-	30, // 77: flotilla.v1.SecurityService.DeleteProvider:output_type -> flotilla.v1.DeleteProviderResponse
-	36, // 78: flotilla.v1.SecurityService.CreateUser:output_type -> flotilla.v1.CreateUserResponse
-	38, // 79: flotilla.v1.SecurityService.UpdateUser:output_type -> flotilla.v1.UpdateUserResponse
-	40, // 80: flotilla.v1.SecurityService.DeleteUser:output_type -> flotilla.v1.DeleteUserResponse
-	42, // 81: flotilla.v1.SecurityService.ListUsers:output_type -> flotilla.v1.ListUsersResponse
-	44, // 82: flotilla.v1.SecurityService.CreateApiKey:output_type -> flotilla.v1.CreateApiKeyResponse
-	46, // 83: flotilla.v1.SecurityService.DeleteApiKey:output_type -> flotilla.v1.DeleteApiKeyResponse
-	49, // 84: flotilla.v1.SecurityService.AddGrants:output_type -> flotilla.v1.AddGrantsResponse
-	51, // 85: flotilla.v1.SecurityService.RemoveGrants:output_type -> flotilla.v1.RemoveGrantsResponse
-	54, // 86: flotilla.v1.SecurityService.ListGrants:output_type -> flotilla.v1.ListGrantsResponse
-	56, // 87: flotilla.v1.SecurityService.CheckAccess:output_type -> flotilla.v1.CheckAccessResponse
-	59, // 88: flotilla.v1.SecurityService.SetQuota:output_type -> flotilla.v1.SetQuotaResponse
-	62, // 89: flotilla.v1.SecurityService.ListQuotas:output_type -> flotilla.v1.ListQuotasResponse
-	65, // 90: flotilla.v1.SecurityService.ListAuditEvents:output_type -> flotilla.v1.ListAuditEventsResponse
-	68, // 91: flotilla.v1.SecurityService.GetTopicUsage:output_type -> flotilla.v1.GetTopicUsageResponse
-	73, // 92: flotilla.v1.SecurityService.ExportAccess:output_type -> flotilla.v1.ExportAccessResponse
-	75, // 93: flotilla.v1.SecurityService.ImportAccess:output_type -> flotilla.v1.ImportAccessResponse
-	68, // [68:94] is the sub-list for method output_type
-	42, // [42:68] is the sub-list for method input_type
-	42, // [42:42] is the sub-list for extension type_name
-	42, // [42:42] is the sub-list for extension extendee
-	0,  // [0:42] is the sub-list for field type_name
+	23, // 8: flotilla.v1.GetAuthResponse.settings:type_name -> flotilla.v1.AuthSettings
+	26, // 9: flotilla.v1.GetAuthResponse.providers:type_name -> flotilla.v1.IdentityProvider
+	28, // 10: flotilla.v1.IdentityProvider.role_rules:type_name -> flotilla.v1.RoleRule
+	3,  // 11: flotilla.v1.IdentityProvider.key_source:type_name -> flotilla.v1.KeySource
+	27, // 12: flotilla.v1.IdentityProvider.required_claims:type_name -> flotilla.v1.RequiredClaim
+	2,  // 13: flotilla.v1.IdentityProvider.bound_tokens:type_name -> flotilla.v1.BoundTokens
+	26, // 14: flotilla.v1.SetProviderRequest.provider:type_name -> flotilla.v1.IdentityProvider
+	23, // 15: flotilla.v1.UpdateAuthRequest.settings:type_name -> flotilla.v1.AuthSettings
+	36, // 16: flotilla.v1.User.keys:type_name -> flotilla.v1.ApiKey
+	19, // 17: flotilla.v1.User.scram_credentials:type_name -> flotilla.v1.ScramCredential
+	19, // 18: flotilla.v1.CreateUserRequest.scram_credentials:type_name -> flotilla.v1.ScramCredential
+	19, // 19: flotilla.v1.UpdateUserRequest.scram_credentials:type_name -> flotilla.v1.ScramCredential
+	35, // 20: flotilla.v1.ListUsersResponse.users:type_name -> flotilla.v1.User
+	4,  // 21: flotilla.v1.Grant.action:type_name -> flotilla.v1.Action
+	5,  // 22: flotilla.v1.Grant.kind:type_name -> flotilla.v1.ResourceKind
+	49, // 23: flotilla.v1.AddGrantsRequest.grants:type_name -> flotilla.v1.Grant
+	49, // 24: flotilla.v1.RemoveGrantsRequest.grants:type_name -> flotilla.v1.Grant
+	49, // 25: flotilla.v1.SubjectGrants.grants:type_name -> flotilla.v1.Grant
+	49, // 26: flotilla.v1.SubjectGrants.dangling_grants:type_name -> flotilla.v1.Grant
+	55, // 27: flotilla.v1.ListGrantsResponse.subjects:type_name -> flotilla.v1.SubjectGrants
+	49, // 28: flotilla.v1.CheckAccessRequest.wanted:type_name -> flotilla.v1.Grant
+	49, // 29: flotilla.v1.CheckAccessRequest.batch:type_name -> flotilla.v1.Grant
+	59, // 30: flotilla.v1.SetQuotaRequest.quota:type_name -> flotilla.v1.Quota
+	59, // 31: flotilla.v1.UserQuota.quota:type_name -> flotilla.v1.Quota
+	63, // 32: flotilla.v1.ListQuotasResponse.quotas:type_name -> flotilla.v1.UserQuota
+	6,  // 33: flotilla.v1.AuditEvent.kind:type_name -> flotilla.v1.AuditKind
+	65, // 34: flotilla.v1.ListAuditEventsResponse.events:type_name -> flotilla.v1.AuditEvent
+	78, // 35: flotilla.v1.GetTopicUsageRequest.topic:type_name -> flotilla.v1.TopicRef
+	69, // 36: flotilla.v1.GetTopicUsageResponse.usages:type_name -> flotilla.v1.TopicUsage
+	49, // 37: flotilla.v1.ExportedSubject.grants:type_name -> flotilla.v1.Grant
+	72, // 38: flotilla.v1.ExportedSubject.password:type_name -> flotilla.v1.ExportedPassword
+	72, // 39: flotilla.v1.ExportedSubject.password_sha512:type_name -> flotilla.v1.ExportedPassword
+	73, // 40: flotilla.v1.ExportedSubject.keys:type_name -> flotilla.v1.ExportedApiKey
+	59, // 41: flotilla.v1.ExportedSubject.quota:type_name -> flotilla.v1.Quota
+	71, // 42: flotilla.v1.ExportAccessResponse.subjects:type_name -> flotilla.v1.ExportedSubject
+	71, // 43: flotilla.v1.ImportAccessRequest.subjects:type_name -> flotilla.v1.ExportedSubject
+	7,  // 44: flotilla.v1.LoginService.Login:input_type -> flotilla.v1.LoginRequest
+	16, // 45: flotilla.v1.LoginService.Authenticate:input_type -> flotilla.v1.AuthenticateRequest
+	18, // 46: flotilla.v1.LoginService.LoginScram:input_type -> flotilla.v1.LoginScramRequest
+	10, // 47: flotilla.v1.LoginService.ListSignInProviders:input_type -> flotilla.v1.ListSignInProvidersRequest
+	13, // 48: flotilla.v1.LoginService.ExplainToken:input_type -> flotilla.v1.ExplainTokenRequest
+	21, // 49: flotilla.v1.LoginService.GetIdentity:input_type -> flotilla.v1.GetIdentityRequest
+	24, // 50: flotilla.v1.SecurityService.GetAuth:input_type -> flotilla.v1.GetAuthRequest
+	33, // 51: flotilla.v1.SecurityService.UpdateAuth:input_type -> flotilla.v1.UpdateAuthRequest
+	29, // 52: flotilla.v1.SecurityService.SetProvider:input_type -> flotilla.v1.SetProviderRequest
+	31, // 53: flotilla.v1.SecurityService.DeleteProvider:input_type -> flotilla.v1.DeleteProviderRequest
+	37, // 54: flotilla.v1.SecurityService.CreateUser:input_type -> flotilla.v1.CreateUserRequest
+	39, // 55: flotilla.v1.SecurityService.UpdateUser:input_type -> flotilla.v1.UpdateUserRequest
+	41, // 56: flotilla.v1.SecurityService.DeleteUser:input_type -> flotilla.v1.DeleteUserRequest
+	43, // 57: flotilla.v1.SecurityService.ListUsers:input_type -> flotilla.v1.ListUsersRequest
+	45, // 58: flotilla.v1.SecurityService.CreateApiKey:input_type -> flotilla.v1.CreateApiKeyRequest
+	47, // 59: flotilla.v1.SecurityService.DeleteApiKey:input_type -> flotilla.v1.DeleteApiKeyRequest
+	50, // 60: flotilla.v1.SecurityService.AddGrants:input_type -> flotilla.v1.AddGrantsRequest
+	52, // 61: flotilla.v1.SecurityService.RemoveGrants:input_type -> flotilla.v1.RemoveGrantsRequest
+	54, // 62: flotilla.v1.SecurityService.ListGrants:input_type -> flotilla.v1.ListGrantsRequest
+	57, // 63: flotilla.v1.SecurityService.CheckAccess:input_type -> flotilla.v1.CheckAccessRequest
+	60, // 64: flotilla.v1.SecurityService.SetQuota:input_type -> flotilla.v1.SetQuotaRequest
+	62, // 65: flotilla.v1.SecurityService.ListQuotas:input_type -> flotilla.v1.ListQuotasRequest
+	66, // 66: flotilla.v1.SecurityService.ListAuditEvents:input_type -> flotilla.v1.ListAuditEventsRequest
+	68, // 67: flotilla.v1.SecurityService.GetTopicUsage:input_type -> flotilla.v1.GetTopicUsageRequest
+	74, // 68: flotilla.v1.SecurityService.ExportAccess:input_type -> flotilla.v1.ExportAccessRequest
+	76, // 69: flotilla.v1.SecurityService.ImportAccess:input_type -> flotilla.v1.ImportAccessRequest
+	9,  // 70: flotilla.v1.LoginService.Login:output_type -> flotilla.v1.LoginResponse
+	17, // 71: flotilla.v1.LoginService.Authenticate:output_type -> flotilla.v1.AuthenticateResponse
+	20, // 72: flotilla.v1.LoginService.LoginScram:output_type -> flotilla.v1.LoginScramResponse
+	11, // 73: flotilla.v1.LoginService.ListSignInProviders:output_type -> flotilla.v1.ListSignInProvidersResponse
+	14, // 74: flotilla.v1.LoginService.ExplainToken:output_type -> flotilla.v1.ExplainTokenResponse
+	22, // 75: flotilla.v1.LoginService.GetIdentity:output_type -> flotilla.v1.GetIdentityResponse
+	25, // 76: flotilla.v1.SecurityService.GetAuth:output_type -> flotilla.v1.GetAuthResponse
+	34, // 77: flotilla.v1.SecurityService.UpdateAuth:output_type -> flotilla.v1.UpdateAuthResponse
+	30, // 78: flotilla.v1.SecurityService.SetProvider:output_type -> flotilla.v1.SetProviderResponse
+	32, // 79: flotilla.v1.SecurityService.DeleteProvider:output_type -> flotilla.v1.DeleteProviderResponse
+	38, // 80: flotilla.v1.SecurityService.CreateUser:output_type -> flotilla.v1.CreateUserResponse
+	40, // 81: flotilla.v1.SecurityService.UpdateUser:output_type -> flotilla.v1.UpdateUserResponse
+	42, // 82: flotilla.v1.SecurityService.DeleteUser:output_type -> flotilla.v1.DeleteUserResponse
+	44, // 83: flotilla.v1.SecurityService.ListUsers:output_type -> flotilla.v1.ListUsersResponse
+	46, // 84: flotilla.v1.SecurityService.CreateApiKey:output_type -> flotilla.v1.CreateApiKeyResponse
+	48, // 85: flotilla.v1.SecurityService.DeleteApiKey:output_type -> flotilla.v1.DeleteApiKeyResponse
+	51, // 86: flotilla.v1.SecurityService.AddGrants:output_type -> flotilla.v1.AddGrantsResponse
+	53, // 87: flotilla.v1.SecurityService.RemoveGrants:output_type -> flotilla.v1.RemoveGrantsResponse
+	56, // 88: flotilla.v1.SecurityService.ListGrants:output_type -> flotilla.v1.ListGrantsResponse
+	58, // 89: flotilla.v1.SecurityService.CheckAccess:output_type -> flotilla.v1.CheckAccessResponse
+	61, // 90: flotilla.v1.SecurityService.SetQuota:output_type -> flotilla.v1.SetQuotaResponse
+	64, // 91: flotilla.v1.SecurityService.ListQuotas:output_type -> flotilla.v1.ListQuotasResponse
+	67, // 92: flotilla.v1.SecurityService.ListAuditEvents:output_type -> flotilla.v1.ListAuditEventsResponse
+	70, // 93: flotilla.v1.SecurityService.GetTopicUsage:output_type -> flotilla.v1.GetTopicUsageResponse
+	75, // 94: flotilla.v1.SecurityService.ExportAccess:output_type -> flotilla.v1.ExportAccessResponse
+	77, // 95: flotilla.v1.SecurityService.ImportAccess:output_type -> flotilla.v1.ImportAccessResponse
+	70, // [70:96] is the sub-list for method output_type
+	44, // [44:70] is the sub-list for method input_type
+	44, // [44:44] is the sub-list for extension type_name
+	44, // [44:44] is the sub-list for extension extendee
+	0,  // [0:44] is the sub-list for field type_name
 }
 
 func init() { file_flotilla_v1_security_proto_init() }
@@ -5491,15 +5724,15 @@ func file_flotilla_v1_security_proto_init() {
 	}
 	file_flotilla_v1_common_proto_init()
 	file_flotilla_v1_errors_proto_init()
-	file_flotilla_v1_security_proto_msgTypes[31].OneofWrappers = []any{}
-	file_flotilla_v1_security_proto_msgTypes[51].OneofWrappers = []any{}
+	file_flotilla_v1_security_proto_msgTypes[32].OneofWrappers = []any{}
+	file_flotilla_v1_security_proto_msgTypes[52].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_flotilla_v1_security_proto_rawDesc), len(file_flotilla_v1_security_proto_rawDesc)),
-			NumEnums:      6,
-			NumMessages:   70,
+			NumEnums:      7,
+			NumMessages:   71,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -51,6 +51,7 @@ const (
 //	  flotilla-for-user        the client's user, or "(nobody)" for an anonymous client; needs flotilla-for-address
 //	  flotilla-for-credential  optional: the `credential_id` of the client's login; needs flotilla-for-user
 //
+//	The credential of a provider's token selects that token's roles. Without it, the user has those of its last login.
 //	Grants, quotas, login limits, group members and the audit log then see that user and address. None of the gateway's
 //	own grants apply to a call with flotilla-for-user. The gateway needs ACTION_IMPERSONATE on the user; for "(nobody)" or
 //	an address alone, on any user. Like every grant, it is enforced with AUTH_MODE_ON. Naming a user needs TLS.
@@ -181,6 +182,7 @@ func (c *loginServiceClient) GetIdentity(ctx context.Context, in *GetIdentityReq
 //	  flotilla-for-user        the client's user, or "(nobody)" for an anonymous client; needs flotilla-for-address
 //	  flotilla-for-credential  optional: the `credential_id` of the client's login; needs flotilla-for-user
 //
+//	The credential of a provider's token selects that token's roles. Without it, the user has those of its last login.
 //	Grants, quotas, login limits, group members and the audit log then see that user and address. None of the gateway's
 //	own grants apply to a call with flotilla-for-user. The gateway needs ACTION_IMPERSONATE on the user; for "(nobody)" or
 //	an address alone, on any user. Like every grant, it is enforced with AUTH_MODE_ON. Naming a user needs TLS.
@@ -502,7 +504,8 @@ type SecurityServiceClient interface {
 	// Retry: safe.
 	ListGrants(ctx context.Context, in *ListGrantsRequest, opts ...grpc.CallOption) (*ListGrantsResponse, error)
 	// Whether a user may do something with AUTH_MODE_ON, and why. Needs ACTION_DESCRIBE on the user. A denied resource that
-	// the request does not name is shown only to administrators and to callers that may describe it.
+	// the request does not name is shown only to administrators and to callers that may describe it. A provider's user has the roles
+	// of the caller's token if it is the caller, and else those of its last login.
 	// Errors: USER_NOT_FOUND, INVALID_ARGUMENT.
 	// Retry: safe.
 	CheckAccess(ctx context.Context, in *CheckAccessRequest, opts ...grpc.CallOption) (*CheckAccessResponse, error)
@@ -811,7 +814,8 @@ type SecurityServiceServer interface {
 	// Retry: safe.
 	ListGrants(context.Context, *ListGrantsRequest) (*ListGrantsResponse, error)
 	// Whether a user may do something with AUTH_MODE_ON, and why. Needs ACTION_DESCRIBE on the user. A denied resource that
-	// the request does not name is shown only to administrators and to callers that may describe it.
+	// the request does not name is shown only to administrators and to callers that may describe it. A provider's user has the roles
+	// of the caller's token if it is the caller, and else those of its last login.
 	// Errors: USER_NOT_FOUND, INVALID_ARGUMENT.
 	// Retry: safe.
 	CheckAccess(context.Context, *CheckAccessRequest) (*CheckAccessResponse, error)

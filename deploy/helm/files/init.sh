@@ -97,9 +97,12 @@ add_provider() {
     jq -j '.caCertificates // ""' /tmp/provider >/tmp/provider.crt &&
     jq -j '.keys // ""' /tmp/provider >/tmp/provider.jwks &&
     options=$(jq -r 'def option(name; value): value | select(. != null and . != "") | "--\(name)=\(.)";
-      [(select(.inCluster) | "--in-cluster"), option("issuer"; .issuer), option("audience"; .audience),
+      [(select(.inCluster) | "--in-cluster"), option("issuer"; .issuer), option("audience"; .audience, .otherAudiences[]?),
        option("name-claim"; .nameClaim), option("groups-claim"; .groupsClaim), option("client-id"; .clientId), option("scope"; .scope),
-       option("role"; .roles[]? | "\(.group)=\(.role)"),
+       option("fallback-name-claim"; .fallbackNameClaim), option("identity-claim"; .identityClaim), option("prompt"; .prompt),
+       option("groups-separator"; .groupsSeparator), option("bound-tokens"; .boundTokens), option("keys-url"; .keysUrl),
+       (.roles[]? | option(if .prefix then "role-prefix" else "role" end; "\(.group)=\(.role)")),
+       (select(.requireRole) | "--require-role"), option("require"; .require // {} | to_entries[] | "\(.key)=\(.value[])"),
        option("provider-ca"; select(.caCertificates | length > 0) | "/tmp/provider.crt"),
        option("keys-file"; select(.keys | length > 0) | "/tmp/provider.jwks")] | @sh' /tmp/provider) || return 2
   eval "flotilla auth provider add \"\$1\" --replace $options"

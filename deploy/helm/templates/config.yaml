@@ -6,10 +6,11 @@
 {{- fail "identityProviders needs TLS; remove node.config.tls.mode" }}
 {{- end }}
 {{- if not (or .issuer .inCluster) }}{{ fail (printf "identityProviders.%s needs an issuer, or inCluster: true" $name) }}{{ end }}
-{{- range $key, $value := omit . "inCluster" "audience" "roles" }}
+{{- range $key, $value := omit . "inCluster" "audience" "otherAudiences" "roles" "require" "requireRole" "boundTokens" }}
 {{- if and $provider.inCluster $value }}{{ fail (printf "identityProviders.%s has inCluster: true; remove its %s" $name $key) }}{{ end }}
 {{- end }}
 {{- if and .scope (not .clientId) }}{{ fail (printf "identityProviders.%s.scope needs a clientId" $name) }}{{ end }}
+{{- if and .prompt (not .clientId) }}{{ fail (printf "identityProviders.%s.prompt needs a clientId" $name) }}{{ end }}
 {{- end }}
 apiVersion: v1
 kind: ConfigMap

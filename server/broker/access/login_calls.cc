@@ -1,6 +1,8 @@
 // Passwords are verified one at a time, off the executor. The response to a wrong one is delayed, and pending failures are limited per
 // address and user. So guessing is slow for the caller and cheap for the node. SCRAM proofs count against the same limits.
 // So do providers' tokens, but their refusal is not delayed.
+#include <glog/logging.h>
+
 #include <algorithm>
 #include <deque>
 #include <functional>
@@ -86,6 +88,7 @@ class LoginCalls final : public CallService {
     std::string password = {};
     std::string renew = {};
     std::string refresh_token = {};  // for the response
+    std::string cause_prefix = {};   // for the refusal of a token that the client has not seen
   };
   struct Failure {
     PendingCall call;
@@ -176,7 +179,7 @@ class LoginCalls final : public CallService {
       return RefuseNow(login, Refuse(Refusal::kUnauthenticated, "the token has expired; log in again"), "an expired token" + for_user);
     }
     // A token is revoked with the password or login that it was issued for.
-    Authenticated(login, security::TokenCredentialId(*user), lifetime_ms);
+    Authenticated(login, security::TokenCredentialId(*user, token->roles), lifetime_ms);
   }
 
   void Authenticated(const Attempt& login, const std::string& credential_id, int64_t lifetime_ms = 0) {
@@ -246,9 +249,13 @@ class LoginCalls final : public CallService {
   }
 
   void OnRedeemed(Attempt login, const Result<ProviderLogins::Redeemed>& redeemed) {
+    if (!redeemed.ok() && redeemed.status().reason() == Reason::kOverloaded) CountFailure(login, PendingCall(), redeemed.status());
     if (!redeemed.ok()) return RefuseToken(login, redeemed.status());
     login.refresh_token = redeemed->refresh_token;
-    CheckToken(login, redeemed->token);
+    if (!redeemed->has_id_token) login.cause_prefix = "the provider returned no ID token, and its access token cannot replace one: ";
+    security::ProviderToken token = redeemed->token;
+    if (token.nonce.empty()) token.user = security::UserIn(login.renew);
+    CheckToken(login, token);
   }
 
   void ExplainToken(PendingCall call, const v1::ExplainTokenRequest& request) {
@@ -265,12 +272,16 @@ class LoginCalls final : public CallService {
   void OnChecked(Attempt login, const Result<security::TokenVerdict>& verdict) {
     if (!verdict.ok()) return login.call.Fail(verdict.status());
     if (login.method == kExplainCall) return Explained(login, *verdict);
-    if (!verdict->status.ok()) return RefuseToken(login, verdict->status);
+    if (!verdict->status.ok()) {
+      return RefuseToken(login, Refuse(Refusal::kUnauthenticated, login.cause_prefix + std::string(verdict->status.message())));
+    }
     login.user = verdict->login.user();
+    LOG_IF_EVERY_N(WARNING, !verdict->warning.empty(), 100)
+        << "event=bound_token user=" << login.user << " reason=\"" << verdict->warning << '"';
     if (const Status allowed = CheckGateway(login); !allowed.ok()) {
       return RefuseNow(login, allowed, DenialDetail(login) + " for " + Quoted(login.user));
     }
-    providers_.Enroll(verdict->login, std::bind_front(&LoginCalls::OnEnrolled, this, login, verdict->expires_at_ms));
+    providers_.Enroll(verdict->login, std::bind_front(&LoginCalls::OnEnrolled, this, login, *verdict));
   }
 
   void Explained(const Attempt& login, const security::TokenVerdict& verdict) {
@@ -281,12 +292,13 @@ class LoginCalls final : public CallService {
     login.call.RespondWith(response);
   }
 
-  void OnEnrolled(const Attempt& login, int64_t expires_at_ms, const Result<const security::Subject*>& user) {
+  void OnEnrolled(const Attempt& login, const security::TokenVerdict& verdict, const Result<const security::Subject*>& user) {
     if (!user.ok()) return RefuseToken(login, user.status());
-    const int64_t lifetime_ms = std::min(expires_at_ms - member_.time.clock().WallMillis(), TokenLifetimeMs());
+    const int64_t lifetime_ms = std::min(verdict.expires_at_ms - member_.time.clock().WallMillis(), TokenLifetimeMs());
     if (lifetime_ms <= 0) return login.call.Fail(Status(Reason::kOverloaded, "the token has expired during the login; try a new one"));
-    if (login.method == kLoginCall) return GiveToken(login, **user, lifetime_ms);
-    Authenticated(login, security::TokenCredentialId(**user), lifetime_ms);
+    const security::RoleSet roles = security::RolesOf(member_.image(), verdict.login);
+    if (login.method == kLoginCall) return GiveToken(login, **user, lifetime_ms, roles);
+    Authenticated(login, security::TokenCredentialId(**user, roles), lifetime_ms);
   }
 
   void RefuseToken(const Attempt& login, const Status& status) {
@@ -361,13 +373,16 @@ class LoginCalls final : public CallService {
 
   int64_t TokenLifetimeMs() const { return security::SettingsOf(member_.image()).token_lifetime_ms(); }
 
-  void GiveToken(const Attempt& login, const security::Subject& user, int64_t lifetime_ms) {
-    const std::optional<security::Token> renewed = security::TokenOf(login.renew, user);
+  void GiveToken(const Attempt& login, const security::Subject& user, int64_t lifetime_ms, security::RoleSet roles = {}) {
+    std::optional<security::Token> renewed = security::TokenOf(login.renew, user);
+    // A stream keeps the roles that it was opened with, so a token with other roles must not extend it.
+    if (renewed && renewed->roles != roles) renewed.reset();
     v1::LoginResponse response;
     response.set_lifetime_ms(lifetime_ms);
     response.set_refresh_token(login.refresh_token);
     const security::Token token{.session = renewed ? renewed->session : security::NewSession(context_.options.secrets),
-                                .until_ms = member_.time.clock().WallMillis() + response.lifetime_ms()};
+                                .until_ms = member_.time.clock().WallMillis() + response.lifetime_ms(),
+                                .roles = roles};
     response.set_token(security::SignToken(token, user));
     login.call.RespondWith(response);
     if (!renewed) return;
@@ -380,7 +395,9 @@ class LoginCalls final : public CallService {
 
   // --- Failures
 
-  static std::string DenialDetail(const Attempt& login) { return "the gateway's user " + Quoted(login.gateway) + " may not act"; }
+  static std::string DenialDetail(const Attempt& login) {
+    return "the gateway's user " + Quoted(security::UserOf(login.gateway)) + " may not act";
+  }
 
   // Counts against the limits for a second. Then `delayed` fails.
   void CountFailure(const Attempt& login, PendingCall delayed, const Status& status) {
@@ -424,9 +441,9 @@ class LoginCalls final : public CallService {
 
   void GetIdentity(PendingCall call, const v1::GetIdentityRequest& /*request*/) {
     v1::GetIdentityResponse response;
-    response.set_user(call.caller()->principal);
+    response.set_user(call.user());
     response.set_mode(static_cast<v1::AuthMode>(security::ModeOf(member_.image())));
-    for (const security::SubjectGrant* grant : security::VisibleGrantsOf(member_.image(), response.user())) {
+    for (const security::SubjectGrant* grant : security::VisibleGrantsOf(member_.image(), call.principal())) {
       *response.add_grants() = security::DescribeGrant(*grant);
     }
     call.RespondWith(response);

@@ -1,5 +1,5 @@
 // The controller fetches each provider's keys and stores them in the metadata, so that nodes verify tokens without the network.
-// A failed fetch keeps the stored keys.
+// A failed fetch keeps the stored keys. Any key set replaces them, also an empty one.
 #include <glog/logging.h>
 
 #include <algorithm>
@@ -50,6 +50,17 @@ class ControllerProviderCalls final : public ProviderCalls {
       warnings.push_back("PROVIDER_UNREACHABLE: the keys of the identity provider " + name +
                          " cannot be fetched, so only tokens with known keys work: " + fetch.problem);
     }
+    if (!member_.controller.leading()) return warnings;
+    for (const Provider& provider : security::SettingsOf(member_.image()).providers()) {
+      const Status keys = security::CheckHasKeys(provider);
+      if (!keys.ok())
+        warnings.push_back("PROVIDER_WITHOUT_KEYS: nobody can log in at " + provider.name() + ": " + std::string(keys.message()));
+    }
+    if (security::IsCrowded(member_.image())) {
+      warnings.push_back("TOO_MANY_USERS: there are " + std::to_string(member_.image().subjects.size()) +
+                         " users and roles, so first logins evict users of identity providers; if `flotilla user list` shows strangers, "
+                         "keep them out with --require or --require-role, and delete them");
+    }
     return warnings;
   }
 
@@ -83,8 +94,9 @@ class ControllerProviderCalls final : public ProviderCalls {
   // --- Settings
 
   void SetProvider(PendingCall call, const v1::SetProviderRequest& request) {
-    if (const Status supported = security::CheckProvidersSupported(member_.image()); !supported.ok()) return call.Fail(supported);
-    const Result<Provider> wanted = security::ProviderOf(request.provider());
+    if (const Status supported = security::CheckProviderSupported(member_.image(), request.provider()); !supported.ok())
+      return call.Fail(supported);
+    const Result<Provider> wanted = security::ProviderOf(member_.image(), request.provider());
     if (!wanted.ok()) return call.Fail(wanted.status());
     if (!security::FetchesKeys(*wanted)) return Store(call, request.replace(), *wanted, *wanted);
     if (setting_ >= security::limits::kProvidersMax) return call.Fail(Status(Reason::kOverloaded, "other providers are being set; retry"));
@@ -165,7 +177,8 @@ class ControllerProviderCalls final : public ProviderCalls {
   // --- Users
 
   void EnrollUser(PendingCall call, const security::UserEnrollment& login) {
-    const bool changes = !security::IsEnrolled(member_.image(), login);
+    const security::Subject* user = security::FindUser(member_.image(), login.user());
+    const bool changes = !security::IsEnrolled(member_.image(), login) || security::IsLoginStale(*user, login, /*now_ms=*/0);
     Decide(
         [login, key = security::NewTokenKey(context_.options.secrets)](const metadata::Image& image, const metadata::Context& now) {
           return security::DecideEnrollment(image, login, key, now.now_ms);

@@ -1,6 +1,7 @@
 #include "server/broker/access/provider_logins.h"
 
 #include <chrono>
+#include <memory>
 #include <utility>
 
 #include "server/security/limits.h"
@@ -21,9 +22,13 @@ Result<ProviderLogins::Redeemed> RedeemAt(const oidc::Http& http, const security
                       {"code_verifier", grant.code_verifier()},
                       {"redirect_uri", grant.redirect_uri()},
                       {"refresh_token", grant.refresh_token()}});
-  if (!response.ok()) return Refuse(Refusal::kUnauthenticated, "the provider gave no token: " + std::string(response.status().message()));
+  if (!response.ok()) {
+    const std::string cause = "the provider gave no token: " + std::string(response.status().message());
+    return response.status().Detail("error") ? Refuse(Refusal::kUnauthenticated, cause) : Status(Reason::kOverloaded, cause);
+  }
   return ProviderLogins::Redeemed{.token = {.jwt = oidc::JwtIn(*response), .nonce = grant.nonce(), .provider = provider.name()},
-                                  .refresh_token = (*response)["refresh_token"].text()};
+                                  .refresh_token = (*response)["refresh_token"].text(),
+                                  .has_id_token = (*response)["id_token"].present()};
 }
 
 }  // namespace
@@ -41,10 +46,10 @@ void ProviderLogins::Redeem(const v1::ProviderGrant& grant, const std::function<
   if (grant.refresh_token().empty() ? !has_code : !grant.code().empty()) {
     return then(InvalidField("provider_grant", "needs a code with its code_verifier and nonce, or a refresh_token"));
   }
-  if (redeeming_ >= security::limits::kProviderGrantsMax) return then(TooManyLogins("wait for a provider", redeeming_));
-  ++redeeming_;
-  const auto done = [this, then](const Result<Redeemed>& redeemed) {
-    --redeeming_;
+  const size_t in_flight = redeeming_.count(found->name());
+  if (in_flight >= security::limits::kProviderGrantsMax) return then(TooManyLogins("wait for this provider", in_flight));
+  const auto done = [this, then, entry = redeeming_.insert(found->name())](const Result<Redeemed>& redeemed) {
+    redeeming_.erase(entry);
     then(redeemed);
   };
   context_.providers.Post([this, provider = *found, grant, done] {
@@ -52,34 +57,44 @@ void ProviderLogins::Redeem(const v1::ProviderGrant& grant, const std::function<
   });
 }
 
-void ProviderLogins::Verify(const security::ProviderToken& token, bool refreshed, const Checked& then) {
+void ProviderLogins::Verify(const security::ProviderToken& token, const std::optional<Status>& fetch, const Checked& then) {
   if (verifying_ >= security::limits::kLoginsWaitingMax) return then(TooManyLogins("wait at this node", verifying_));
   ++verifying_;
-  context_.passwords.Post([this, token, refreshed, then, image = member_.metadata.image(), now_ms = member_.time.clock().WallMillis()] {
+  context_.passwords.Post([this, token, fetch, then, image = member_.metadata.image(), now_ms = member_.time.clock().WallMillis()] {
     member_.executor.Post(
-        std::bind_front(&ProviderLogins::OnVerified, this, token, refreshed, then, security::CheckProviderToken(*image, token, now_ms)));
+        std::bind_front(&ProviderLogins::OnVerified, this, token, fetch, then, security::CheckProviderToken(*image, token, now_ms)));
   });
 }
 
-void ProviderLogins::OnVerified(const security::ProviderToken& token, bool refreshed, const Checked& then,
+void ProviderLogins::OnVerified(const security::ProviderToken& token, const std::optional<Status>& fetch, const Checked& then,
                                 const security::TokenVerdict& verdict) {
   --verifying_;
-  if (refreshed || verdict.stale_provider.empty()) return then(verdict);
+  if (verdict.stale_providers.empty() || (fetch && fetch->ok())) return then(verdict);
+  if (fetch) return then(*fetch);
   if (awaiting_keys_ >= security::limits::kLoginsWaitingMax) return then(TooManyLogins("wait for a provider's keys", awaiting_keys_));
   ++awaiting_keys_;
-  internal::v1::KeyRefresh refresh;
-  refresh.set_provider(verdict.stale_provider);
-  CallController(ProviderCalls::kRefreshKeys, refresh, [this, token, then](const Status& status) {
-    --awaiting_keys_;
-    status.ok() ? Verify(token, /*refreshed=*/true, then) : then(status);
-  });
+  struct Fetches {
+    size_t pending = 0;
+    Status status = {};
+  };
+  const auto fetches = std::make_shared<Fetches>(Fetches{.pending = verdict.stale_providers.size()});
+  for (const std::string& provider : verdict.stale_providers) {
+    internal::v1::KeyRefresh refresh;
+    refresh.set_provider(provider);
+    CallController(ProviderCalls::kRefreshKeys, refresh, [this, token, then, fetches](const Status& status) {
+      if (!status.ok()) fetches->status = status;
+      if (--fetches->pending > 0) return;
+      --awaiting_keys_;
+      Verify(token, fetches->status, then);
+    });
+  }
 }
 
 void ProviderLogins::Enroll(const security::UserEnrollment& login,
                             const std::function<void(const Result<const security::Subject*>&)>& then) {
   if (security::IsEnrolled(member_.image(), login)) {
     const security::Subject* user = security::FindUser(member_.image(), login.user());
-    const bool stale = security::IsLoginStale(*user, member_.time.clock().WallMillis());
+    const bool stale = security::IsLoginStale(*user, login, member_.time.clock().WallMillis());
     then(user);
     if (stale) CallController(ProviderCalls::kEnrollUser, login, [](const Status&) {});
     return;

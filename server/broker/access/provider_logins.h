@@ -3,6 +3,8 @@
 
 #include <cstddef>
 #include <functional>
+#include <optional>
+#include <set>
 #include <string>
 
 #include "server/broker/access/services.h"
@@ -15,6 +17,7 @@ class ProviderLogins {
   struct Redeemed {
     security::ProviderToken token;
     std::string refresh_token;
+    bool has_id_token = false;
   };
   // An error is transient: the token could not be judged.
   using Checked = std::function<void(const Result<security::TokenVerdict>&)>;
@@ -24,18 +27,20 @@ class ProviderLogins {
   // Exchanges the grant at its provider. UNAUTHENTICATED, INVALID_ARGUMENT, OVERLOADED.
   void Redeem(const v1::ProviderGrant& grant, const std::function<void(const Result<Redeemed>&)>& then);
   // Verifies the token off the executor. If its key is unknown, it is verified again after the controller's next fetch.
-  void Check(const security::ProviderToken& token, const Checked& then) { Verify(token, /*refreshed=*/false, then); }
+  void Check(const security::ProviderToken& token, const Checked& then) { Verify(token, std::nullopt, then); }
   // Has the controller store the user, if it is new or has other roles. The user is valid during the callback.
   void Enroll(const security::UserEnrollment& login, const std::function<void(const Result<const security::Subject*>&)>& then);
 
  private:
-  void Verify(const security::ProviderToken& token, bool refreshed, const Checked& then);
-  void OnVerified(const security::ProviderToken& token, bool refreshed, const Checked& then, const security::TokenVerdict& verdict);
+  // `fetch`: the outcome of fetching keys for this token, once that was tried.
+  void Verify(const security::ProviderToken& token, const std::optional<Status>& fetch, const Checked& then);
+  void OnVerified(const security::ProviderToken& token, const std::optional<Status>& fetch, const Checked& then,
+                  const security::TokenVerdict& verdict);
   void CallController(std::string_view method, const google::protobuf::Message& request, std::function<void(const Status&)> then);
 
   const AccessContext context_;
   const MemberContext member_;
-  size_t redeeming_ = 0;
+  std::multiset<std::string> redeeming_;  // the provider of each grant in flight
   size_t verifying_ = 0;
   size_t awaiting_keys_ = 0;
 };

@@ -140,7 +140,7 @@ class SecurityCalls final : public CallService {
     if (!parsed.ok()) return call.Fail(parsed.status());
     // The response describes the image that the change was decided on.
     const auto response = std::make_shared<v1::ImportAccessResponse>();
-    const auto decide = [wanted = *parsed, caller = call.principal(), response](
+    const auto decide = [wanted = *parsed, caller = call.user(), response](
                             const metadata::Image& image, const metadata::Context&) -> Result<std::vector<metadata::Record>> {
       FLOTILLA_ASSIGN_OR_RETURN(security::ImportPlan plan, security::PlanAccessImport(wanted, caller, image));
       *response = std::move(plan.response);
@@ -193,8 +193,9 @@ class SecurityCalls final : public CallService {
     if (security::FindUser(member_.image(), request.user()) == nullptr) return security::NoSuchUser(request.user());
     const security::Need need = security::NeedOf(wanted);
     v1::CheckAccessResponse response;
-    response.set_allowed(security::Judge(member_.image(), request.user(), need).allowed);
-    response.set_explanation(security::Explain(member_.image(), request.user(), need, call.principal()));
+    const std::string principal = request.user() == call.user() ? call.principal() : request.user();
+    response.set_allowed(security::Judge(member_.image(), principal, need).allowed);
+    response.set_explanation(security::Explain(member_.image(), principal, need, call.principal()));
     return response;
   }
 
@@ -202,9 +203,9 @@ class SecurityCalls final : public CallService {
     const metadata::Image& image = member_.image();
     FLOTILLA_RETURN_IF_ERROR(metadata::CheckLevel("batch", feature::kKafkaAcls.level, image));
     FLOTILLA_RETURN_IF_ERROR(security::CheckCount(static_cast<size_t>(request.batch_size()), limits::kRequestItemsMax, "checks"));
-    const bool own = request.user().empty();
-    if (!own && security::FindUser(image, request.user()) == nullptr) return security::NoSuchUser(request.user());
-    const bool unchecked = own && security::ModeOf(image) != security::Mode::kOn;
+    const bool own = request.user().empty() || request.user() == security::UserOf(caller);
+    if (!request.user().empty() && security::FindUser(image, request.user()) == nullptr) return security::NoSuchUser(request.user());
+    const bool unchecked = request.user().empty() && security::ModeOf(image) != security::Mode::kOn;
     v1::CheckAccessResponse response;
     for (const v1::Grant& wanted : request.batch()) {
       FLOTILLA_ASSIGN_OR_RETURN(const security::SubjectGrant grant, security::GrantOf(wanted));
@@ -237,7 +238,7 @@ class SecurityCalls final : public CallService {
   void AuditExport(const Caller& caller, const v1::ExportAccessResponse& response) {
     v1::AuditEvent event;
     event.set_kind(v1::AUDIT_KIND_CHANGE);
-    event.set_user(caller.principal);
+    event.set_user(std::string(security::UserOf(caller.principal)));
     event.set_address(std::string(security::HostOf(caller.address)));
     event.set_call("SecurityService/ExportAccess");
     event.set_detail(std::to_string(response.subjects_size()) + " subjects, " + Quoted(response.subjects(0).subject()) + " to " +

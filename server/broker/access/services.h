@@ -22,7 +22,7 @@ struct AccessContext {
   const AccessOptions& options;
   // Derives keys from passwords, which takes milliseconds, and verifies signatures.
   raft::Executor& passwords;
-  // Blocks on requests to identity providers.
+  // Blocks on requests to identity providers. It runs them concurrently, so that a provider that hangs delays no other.
   raft::Executor& providers;
 };
 
@@ -36,7 +36,7 @@ class ProviderCalls : public CallService {
   static constexpr std::string_view kRefreshKeys = "/flotilla.internal.v1.AccessService/RefreshKeys";
   static constexpr std::string_view kEnrollUser = "/flotilla.internal.v1.AccessService/EnrollUser";
 
-  // "PROVIDER_UNREACHABLE: ...", for each provider whose last fetch has failed.
+  // "PROVIDER_UNREACHABLE: ...", for each provider whose last fetch has failed; also PROVIDER_WITHOUT_KEYS and TOO_MANY_USERS.
   virtual std::vector<std::string> Warnings() const = 0;
 };
 std::unique_ptr<ProviderCalls> MakeProviderCalls(const AccessContext& context);

@@ -75,8 +75,9 @@ Status AuthorizeNamedTopics(const MemberContext& context, const std::string& pri
     if (status.ok()) continue;
     if (RefusalOf(status) != Refusal::kPermissionDenied) return status;
     const std::string resource = "all topics of member " + Quoted(id) + " of group " + Quoted(group.name());
-    return Refuse(Refusal::kPermissionDenied, "user " + Quoted(principal) + " may not read " + resource + "; its session is not renewed")
-        .With("principal", principal)
+    const std::string user(security::UserOf(principal));
+    return Refuse(Refusal::kPermissionDenied, "user " + Quoted(user) + " may not read " + resource + "; its session is not renewed")
+        .With("principal", user)
         .With("action", "read")
         .With("resource", resource)
         .With("resource_kind", "topic");

@@ -28,8 +28,9 @@ Status AuthorizeHeartbeat(const MemberContext& member, const std::string& princi
   if (RefusalOf(status) != Refusal::kPermissionDenied || found->second.principal == principal) return status;
   // GetGroup shows the ids of members whose topics it hides.
   const std::string resource = "all topics of member " + Quoted(member_id) + " of group " + Quoted(group.name());
-  return Refuse(Refusal::kPermissionDenied, "user " + Quoted(principal) + " may not read " + resource + "; its session is not renewed")
-      .With("principal", principal)
+  const std::string user(security::UserOf(principal));
+  return Refuse(Refusal::kPermissionDenied, "user " + Quoted(user) + " may not read " + resource + "; its session is not renewed")
+      .With("principal", user)
       .With("action", "read")
       .With("resource", resource)
       .With("resource_kind", "topic");

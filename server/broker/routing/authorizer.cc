@@ -38,7 +38,7 @@ bool Authorizer::Enforces(std::string_view principal) const {
 
 std::shared_ptr<Usage> Authorizer::Use(const Caller& caller, const Uuid& topic) {
   if (caller.principal.empty() || !security::InUse(*metadata_.image())) return nullptr;
-  KeyView key(topic, caller.principal, caller.group, security::HostOf(caller.address));
+  KeyView key(topic, security::UserOf(caller.principal), caller.group, security::HostOf(caller.address));
   auto at = usage_.find(key);
   if (at == usage_.end()) {
     if (usage_.size() >= security::limits::kUsageRowsMax) key = {topic, security::kOthers, "", ""};

@@ -31,6 +31,8 @@ class PendingCall {
   bool cancelled() const { return board_ == nullptr || board_->Find(id_) == nullptr; }
   // Once it is cancelled(), a user without any grant.
   std::string principal() const;
+  // The principal's user, for responses and records. Permissions go by the principal.
+  std::string user() const;
   raft::Tick deadline() const { return cancelled() ? 0 : board_->Find(id_)->deadline; }
   // It came from another node.
   bool forwarded() const { return !cancelled() && board_->Find(id_)->forwarded; }

@@ -382,6 +382,8 @@ void CallBoard::Tick() {
 
 std::string PendingCall::principal() const { return cancelled() ? std::string(security::kNobody) : caller()->principal; }
 
+std::string PendingCall::user() const { return std::string(security::UserOf(principal())); }
+
 const CallBoard::Call* CallBoard::Find(uint64_t id) const {
   const auto found = calls_.find(id);
   return found == calls_.end() ? nullptr : &found->second;

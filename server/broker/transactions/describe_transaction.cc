@@ -138,7 +138,8 @@ bool IsTransactionVisible(const transactions::Transaction& transaction, const Tr
   const auto sees = [&audience](security::Kind kind, const std::string& name) {
     return !name.empty() && security::Sees(audience.image, audience.principal, kind, name);
   };
-  return row.user() == audience.principal || security::Sees(audience.image, audience.principal, security::Kind::kCluster, "") ||
+  return row.user() == security::UserOf(audience.principal) ||
+         security::Sees(audience.image, audience.principal, security::Kind::kCluster, "") ||
          sees(security::Kind::kTransactionalId, row.transactional_id()) || sees(security::Kind::kGroup, row.group());
 }
 

@@ -63,8 +63,8 @@ void TransactionDriver::WhenSafe(Coordinator& coordinator, Then then) {
 }
 
 transactions::Client TransactionDriver::ClientOf(PendingCall call) const {
-  const std::string principal = call.principal();
-  return {.user = principal == security::kNobody ? std::string() : principal, .address = AddressText(call.caller())};
+  const std::string user = call.user();
+  return {.user = user == security::kNobody ? std::string() : user, .address = AddressText(call.caller())};
 }
 
 // --- Markers

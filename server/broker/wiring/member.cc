@@ -152,7 +152,8 @@ Member::Member(const BrokerOptions& options, const BrokerSurroundings& around, s
                        const auto found = subscriptions_.find(request.subscription_id());
                        if (found == subscriptions_.end()) return std::nullopt;
                        // Ids can be guessed, so another user's subscription looks like one that has ended.
-                       if (authorizer_.Enforces(principal) && found->second->principal() != principal) return std::nullopt;
+                       const bool own = security::UserOf(found->second->principal()) == security::UserOf(principal);
+                       if (authorizer_.Enforces(principal) && !own) return std::nullopt;
                        return found->second->Grant(request.total_bytes());
                      }),
       key_calls_(Context(), waits_),

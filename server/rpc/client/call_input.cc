@@ -100,7 +100,7 @@ void ReportThrottleTime(const security::CallContext& call_context, grpc::Callbac
 
 broker::Caller CallerOf(const Edge& edge, grpc::CallbackServerContext& context, const security::CallContext& call_context) {
   broker::Caller caller;
-  caller.principal = call_context.user();
+  caller.principal = call_context.principal();
   caller.address = call_context.client_address().value_or(context.peer());
   caller.deadline = DeadlineOf(edge, context);
   const auto found = context.client_metadata().find(kRequireLeader);

@@ -9,7 +9,7 @@ class IdentityTest : public SecurityScene {
  protected:
   std::string Who(const CallInfo& call_info) {
     const Result<Identity> identity = Identify(image(), call_info);
-    return identity.ok() ? identity->user : ReasonOf(identity);
+    return identity.ok() ? identity->principal : ReasonOf(identity);
   }
   std::string KeyOf(const std::string& user) {
     const NewKey key = MakeKey(user, tls::SecretBytes);

@@ -5,6 +5,7 @@
 
 #include "server/security/access_transfer.h"
 #include "server/security/identity.h"
+#include "server/security/impersonation.h"
 #include "server/security/limits.h"
 #include "server/security/providers.h"
 #include "tests/unit/security/scene.h"
@@ -20,9 +21,10 @@ class ProviderUsersTest : public SecurityScene {
     if (records.ok() && !records->empty()) scene_.Replay(*records);
     return ReasonOf(records);
   }
-  std::string SetRules(const std::vector<std::string>& roles) {
+  std::string SetRules(const std::vector<std::string>& roles, const std::string& name = "corp") {
     Provider provider;
-    provider.set_name("corp");
+    provider.set_name(name);
+    provider.set_issuer(name);
     for (const std::string& role : roles) provider.add_role_rules()->set_role(role);
     return Apply(DecideProvider(image(), provider, /*replace=*/true, now_ms_));
   }
@@ -39,12 +41,116 @@ class ProviderUsersTest : public SecurityScene {
     return Apply(DecideEnrollment(image(), login, NewTokenKey(tls::SecretBytes), now_ms_));
   }
   std::string TokenFor(const std::string& name) const { return SignToken({.session = session_, .until_ms = 1}, *FindUser(image(), name)); }
+  std::string TokenFor(const UserEnrollment& login) const {
+    return SignToken({.session = session_, .until_ms = 1, .roles = RolesOf(image(), login)}, *FindUser(image(), login.user()));
+  }
+  std::string PrincipalFor(const std::string& token) const {
+    const Result<Identity> identity = Identify(image(), Bearing(token));
+    return identity.ok() ? identity->principal : ReasonOf(identity);
+  }
   bool Accepts(const std::string& token) const { return Identify(image(), Bearing(token)).ok(); }
 
   int64_t now_ms_ = 1000;
 };
 
-TEST_F(ProviderUsersTest, AnOlderTokenDoesNotBringBackARole) {
+TEST_F(ProviderUsersTest, EachTokenAndCredentialKeepsItsOwnRoles) {
+  UserEnrollment plain = LoginOf("ann", "readers");
+  plain.clear_roles();
+  const std::vector<UserEnrollment> logins = {plain, LoginOf("ann", "writers"), LoginOf("ann", "readers")};
+  std::vector<std::string> tokens;
+  for (const UserEnrollment& login : logins) {
+    Enroll(login);
+    tokens.push_back(TokenFor(login));
+  }
+  const std::vector<std::string> principals = {"corp/ann ", "corp/ann role:writers", "corp/ann role:readers"};
+  Allow("role:writers", Action::kWrite, Kind::kTopic, "t");
+  for (size_t i = 0; i < logins.size(); ++i) {
+    const std::string id = TokenCredentialId(*FindUser(image(), "corp/ann"), RolesOf(image(), logins[i]));
+    EXPECT_LE(id.size(), limits::kCredentialIdBytesMax);
+    EXPECT_EQ(PrincipalFor(tokens[i]), principals[i]);
+    EXPECT_EQ(*IdentifyGatewayClient(image(), {.address = "", .user = "corp/ann", .credential_id = id}), principals[i]);
+    EXPECT_EQ(Judge(image(), principals[i], {.action = Action::kWrite, .kind = Kind::kTopic, .name = "t"}).allowed, i == 1);
+  }
+}
+
+TEST_F(ProviderUsersTest, AllTokensOfAUserShareItsQuota) {
+  v1::SetQuotaRequest request;
+  request.set_user("corp/ann");
+  request.mutable_quota()->set_connections(1);
+  Do(ChangeOf(request));
+  std::vector<std::unique_ptr<CallContext>> calls;
+  for (const char* role : {"writers", "readers"}) {
+    Enroll(LoginOf("ann", role));
+    CallInfo call = Bearing(TokenFor(LoginOf("ann", role)));
+    call.address = role;
+    calls.push_back(gate_.Begin(call));
+  }
+  EXPECT_EQ(ReasonOf(calls[0]->Admit()), "OK");
+  EXPECT_EQ(ReasonOf(calls[1]->Admit()), "QUOTA_EXCEEDED");
+}
+
+TEST_F(ProviderUsersTest, TheRolesOfATokenCannotBeChangedOrLeftOut) {
+  for (const char* role : {"writers", "readers"}) Enroll(LoginOf("ann", role));
+  const std::string token = TokenFor(LoginOf("ann", "readers"));
+  const size_t roles_at = token.find(EncodeRoles(2), 52);
+  for (const std::string& roles : {EncodeRoles(1), EncodeRoles(3), EncodeRoles(6), std::string(), std::string("2")}) {
+    EXPECT_EQ(PrincipalFor(std::string(token).replace(roles_at, 16, roles)), "UNAUTHENTICATED") << roles;
+  }
+}
+
+TEST_F(ProviderUsersTest, RemovingARuleEndsATokenWithItsRoleThatIsNotTheNewest) {
+  Enroll(LoginOf("ann", "writers", 10));
+  const std::string token = TokenFor(LoginOf("ann", "writers"));
+  Enroll(LoginOf("ann", "readers", 20));
+  SetRules({"readers"});
+  EXPECT_FALSE(Accepts(token));
+}
+
+TEST_F(ProviderUsersTest, TooManyRolesOverTimeEndTheEarlierTokens) {
+  Enroll(LoginOf("ann", "first"));
+  const std::string token = TokenFor(LoginOf("ann", "first"));
+  for (size_t i = 1; i < limits::kTokenRolesMax; ++i) Enroll(LoginOf("ann", std::to_string(i)));
+  EXPECT_EQ(PrincipalFor(token), "corp/ann role:first");
+  EXPECT_EQ(PrincipalFor(TokenFor(LoginOf("ann", "63"))), "corp/ann role:63");
+  Enroll(LoginOf("ann", "last"));
+  EXPECT_FALSE(Accepts(token));
+  EXPECT_EQ(PrincipalFor(TokenFor(LoginOf("ann", "last"))), "corp/ann role:last");
+}
+
+TEST_F(ProviderUsersTest, StrangersEvictOnlyEachOtherAndLockNobodyOut) {
+  SetRules({}, "public");
+  const auto without_role = [this](const std::string& user) {
+    UserEnrollment login;
+    login.set_user(user);
+    login.set_provider_epoch(FindProvider(image(), ProviderNameOf(user))->epoch());
+    return login;
+  };
+  Enroll(LoginOf("staff", "readers"));
+  for (const char* user : {"corp/guest", "public/granted"}) Enroll(without_role(user));
+  Allow("public/granted", Action::kRead, Kind::kTopic, "own");
+  EXPECT_FALSE(IsCrowded(image()));
+  for (size_t i = 0; i < limits::kSubjectsMax; ++i, ++now_ms_) ASSERT_EQ(Enroll(without_role("public/" + std::to_string(i))), "OK");
+  EXPECT_TRUE(IsCrowded(image()));
+  EXPECT_LE(image().subjects.size(), limits::kSubjectsByLoginMax);
+  EXPECT_EQ(Enroll(LoginOf("new", "readers")), "OK");
+  EXPECT_EQ(FindUser(image(), "public/0"), nullptr);
+  for (const char* user : {"corp/staff", "corp/guest", "public/granted", "public/9999"})
+    EXPECT_NE(FindUser(image(), user), nullptr) << user;
+}
+
+TEST_F(ProviderUsersTest, AProviderOfAnEarlierVersionWarnsOfBoundTokensUntilAnAdministratorChooses) {
+  v1::IdentityProvider wanted;
+  wanted.set_issuer("https://example.org");
+  wanted.set_audience("flotilla");
+  for (const auto& [name, warns] : {std::pair("corp", true), std::pair("new", false)}) {
+    wanted.set_name(name);
+    const Provider provider = *ProviderOf(image(), wanted);
+    EXPECT_EQ(provider.bound_tokens(), warns ? v1::BOUND_TOKENS_UNSPECIFIED : v1::BOUND_TOKENS_REFUSE);
+    EXPECT_THAT(ProviderWarnings(image(), provider), testing::Contains(testing::HasSubstr("--bound-tokens")).Times(warns ? 1 : 0));
+  }
+}
+
+TEST_F(ProviderUsersTest, AnOlderTokenDoesNotReplaceTheStoredRoles) {
   Enroll(LoginOf("ann", "writers", 10));
   const std::string token = TokenFor("corp/ann");
   Enroll(LoginOf("ann", "readers", 20));

@@ -8,6 +8,7 @@ export interface SignInProvider {
   issuer: string;
   clientId: string;
   scope: string;
+  prompt?: string;
   authorizationEndpoint: string;
 }
 
@@ -24,7 +25,7 @@ interface Attempt {
 interface Renewal {
   provider: string;
   refreshToken: string;
-  session: string | null;
+  token: string;
   dueAt: number;
   expiresAt: number;
 }
@@ -68,8 +69,7 @@ export async function beginSignIn(provider: SignInProvider): Promise<void> {
     code_challenge_method: "S256",
   };
   for (const [name, value] of Object.entries(parameters)) address.searchParams.set(name, value);
-  // OpenID Connect Core, section 11: otherwise a provider may ignore that scope.
-  if (provider.scope.split(" ").includes("offline_access")) address.searchParams.set("prompt", "consent");
+  if (provider.prompt) address.searchParams.set("prompt", provider.prompt);
   sessionStorage.setItem(ATTEMPT, JSON.stringify(attempt));
   location.assign(address.href);
 }
@@ -103,7 +103,7 @@ async function redeem(grant: { provider: string } & Record<string, string>, rene
   const renewal: Renewal = {
     provider: grant.provider,
     refreshToken: response.refreshToken || (grant["refreshToken"] ?? ""),
-    session: sessionOf(response.token),
+    token: response.token,
     dueAt: Date.now() + lifetimeMs / 2,
     expiresAt: Date.now() + lifetimeMs,
   };
@@ -116,13 +116,15 @@ async function keepRenewing(): Promise<void> {
   for (;;) {
     const renewal = stored<Renewal>(RENEWAL);
     const token = getToken();
-    if (token !== null && sessionOf(token) !== renewal?.session) {
+    if (token !== null && sessionOf(token) !== sessionOf(renewal?.token ?? null)) {
       sessionStorage.removeItem(RENEWAL); // another login has replaced it
     } else if (renewal?.refreshToken && Date.now() >= renewal.dueAt) {
       const { provider, refreshToken, expiresAt } = renewal;
       sessionStorage.setItem(RENEWAL, JSON.stringify({ ...renewal, dueAt: Date.now() + RETRY_MS }));
-      await redeem({ provider, refreshToken }, token ?? "").catch(() => {
-        if (Date.now() >= expiresAt) sessionStorage.removeItem(RENEWAL);
+      // The last token names the user that the refreshed one must have, also after it has expired.
+      await redeem({ provider, refreshToken }, renewal.token).catch((error: unknown) => {
+        const refused = error instanceof ApiError && error.code === "unauthenticated";
+        if (refused || Date.now() >= expiresAt) sessionStorage.removeItem(RENEWAL);
       });
     }
     await new Promise((resolve) => setTimeout(resolve, 500));
