@@ -31,6 +31,9 @@ flotilla_client_test(client_conformance_transactions_test SCRIPT conformance_tes
 flotilla_client_test(client_conformance_queues_test SCRIPT conformance_test.py ARGUMENTS python,cpp QueuesTest
                      LABEL cluster TIMEOUT 180)
 flotilla_client_test(client_protos_test SCRIPT protos_test.py)
+if(NOT FLOTILLA_SANITIZE) # it only compiles
+  flotilla_client_test(client_cpp_headers_test SCRIPT cpp/headers_test.py TIMEOUT 300)
+endif()
 flotilla_client_test(client_mypy SCRIPT checks.py ARGUMENTS mypy TIMEOUT 180)
 
 # The set `clients`. Its tests are exclusive, which also keeps two of them from installing one package at the same time.
