@@ -167,6 +167,7 @@ Status CheckHeader(const Jwt& jwt) {
   // A provider signs other things with the same key, such as logout tokens.
   std::string type = jwt.header["typ"].text();
   std::ranges::transform(type, type.begin(), [](unsigned char c) { return static_cast<char>(std::tolower(c)); });
+  if (type.ends_with("okta-internal-at+jwt")) return Invalid("the token is only for Okta itself; use a custom authorization server");
   if (type.ends_with("+jwt") && type != "at+jwt" && type != "application/at+jwt") {
     return Invalid("the token has the type " + Shown(jwt.header["typ"]) + "; use an access token or an ID token");
   }

@@ -52,7 +52,7 @@ class ImpersonationTest : public SecurityScene {
 
 TEST_F(ImpersonationTest, TheCallHasTheClientsUserAndAddress) {
   EXPECT_EQ(Subscribe(For("ann")), "OK");
-  EXPECT_EQ(stream_->user(), "ann");
+  EXPECT_EQ(stream_->principal(), "ann");
   EXPECT_EQ(stream_->client_address(), "ipv4:10.0.0.7:41234");
   EXPECT_EQ(Subscribe(Relayed({.address = "[::1]:9", .user = "ann"}), "payroll"), "PERMISSION_DENIED");
   EXPECT_EQ(Audited(), "ann ::1 read topic \"payroll\"");
