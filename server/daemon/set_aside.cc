@@ -63,9 +63,13 @@ Result<std::string> MoveNodeFiles(const std::string& directory) {
 
 Result<std::string> SetAsideStoppedNode(const std::string& directory) {
   // RocksDB's own directory has a file IDENTITY too.
-  if (!storage::PathExists(directory + kDatabaseFolder) && !storage::PathExists(directory + "/NODE")) {
+  const bool interrupted = storage::PathExists(directory + kSetAsideMark);
+  if (!interrupted && !storage::PathExists(directory + kDatabaseFolder) && !storage::PathExists(directory + "/NODE")) {
     return Status(Reason::kDirectoryMismatch, directory + " has no files of a node; give the directory that node.data_dir names");
   }
+  std::error_code ignored;
+  const std::filesystem::path parent = std::filesystem::canonical(directory, ignored).parent_path();
+  if (SetAsideFolderOf(parent.parent_path()) == parent) return Status(Reason::kDirectoryMismatch, directory + " is set aside already");
   FLOTILLA_RETURN_IF_ERROR(CheckOwner(directory, "set-aside"));
   FLOTILLA_ASSIGN_OR_RETURN(const storage::FileHandle lock, storage::LockDirectory(directory));
   FLOTILLA_RETURN_IF_ERROR(MarkForSetAside(directory));

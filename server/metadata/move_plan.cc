@@ -9,6 +9,7 @@
 
 #include "server/metadata/cluster_model.h"
 #include "server/metadata/config_schema.h"
+#include "server/metadata/healing.h"
 #include "server/metadata/leader_spread.h"
 
 namespace flotilla::metadata {
@@ -144,6 +145,8 @@ class Planner {
     std::optional<size_t> best;
     for (size_t node = 0; node < nodes().size(); ++node) {
       if (!nodes()[node].node->takes_replicas() || row.WantedOn(node) || !HasRoom(row, node)) continue;
+      if (IsSameMachine(nodes()[node].node->description, nodes()[from].node->description) && nodes()[from].node->alive)
+        continue;  // they never run together
       if (!best || rank(node) < rank(*best)) best = node;
     }
     return best;

@@ -43,7 +43,8 @@ std::string WhyNoSurvivor(const ChooseSurvivor& request, const PartitionChoice& 
   if (request.sound.empty()) {
     const bool system = choice.topic->topic_namespace == kSystemNamespace;
     return "no reachable node has a healthy replica of partition " + choice.name() +
-           (system ? "; if none can be restarted, reset the partition to empty with --begin-anew" : "");
+           (system ? "; if none can be restarted, reset the partition to empty with --begin-anew"
+                   : "; if health reports DATA_SET_ASIDE for it, export that copy before you delete the topic");
   }
   const auto* survival = image.survivals.Find(choice.partition->group);
   if (survival != nullptr && Contains(request.sound, (*survival)->kept)) {

@@ -1,5 +1,6 @@
 """An operator's mistakes with volumes: old snapshots, and empty, swapped or foreign ones. No node deletes the last copy of a record."""
 import json
+import pathlib
 import re
 import shutil
 import subprocess
@@ -12,6 +13,7 @@ from open_transactions import TransactionalProducer
 from operations import Operations
 from scene import long_scene, main
 from secured import run_cli, said
+from tier_scene import details_of, tier_settings, wait_until_evicted, with_flipped_bit
 
 REJOINS = {"node": {"rejoin_when_removed": True}}
 HEALS = ("--set", "replace_wiped_nodes=true", "--set", "replace_dead_nodes_ms=1000")
@@ -278,7 +280,43 @@ class OneVolumeTest(VolumeScene):
 
         wait_until("the log starts after the copy's end", is_compacted_past_the_copy)
         self.join(node)
-        wait_until("health names the partition", lambda: "cannot be compared: table/0" in self.problems())
+        wait_until("health names the partition", lambda: "a damaged object: table/0" in self.problems())
+
+    def test_a_copy_of_tiered_records_is_deleted_only_if_all_their_objects_are_readable(self):
+        store = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        node = self.start(topic_settings=["tiering=on", "upload_interval_ms=1000"], settings=tier_settings(store))[2]
+        self.flotilla("cluster", "config", "--set", "disk_warn_percent=100")
+        for end in (300, 400):
+            wait_until("all is uploaded", lambda: details_of(self.op.client(), "orders")[0].tier.uploaded_end_offset == end)
+            self.produce(range(end, end + 100))
+        self.snapshot(node, 500)
+        node.stop()
+        self.cluster.nodes = self.cluster.others(node)
+        self.flotilla("topic", "alter", "orders", "--yes", "--set", "local_retention_ms=0")
+        wait_until_evicted(self.op.client(), "orders")
+        first = min(store.glob("*/*/0/*.log"))
+        intact = first.read_bytes()
+        first.write_bytes(with_flipped_bit(intact))
+        said(run_daemon("set-aside", node.data_dir))
+        copy = node.data_dir / "set-aside" / "1"
+        self.assertIn("set aside already", run_daemon("set-aside", copy).stderr)
+        self.join(node)
+        wait_until("health names the partition", lambda: "a damaged object: orders/0" in self.problems())
+        self.assertIn("flotilla node remove 3", wait_until("node 3 is dead", lambda: "NODE_DEAD" in self.problems() and self.problems()))
+        self.assertEqual(numbers_in(copy), list(range(500)))
+        first.write_bytes(intact)
+        node.stop()
+        node.start()
+        wait_until("the copy is deleted", lambda: not copy.exists())
+
+    def test_an_interrupted_set_aside_is_finished_by_running_it_again(self):
+        node = self.start()[2]
+        node.stop()
+        said(run_daemon("set-aside", node.data_dir))
+        (node.data_dir / "set-aside" / "1").rename(node.data_dir / "set-aside" / ".incoming")
+        (node.data_dir / "REMOVED").touch()
+        said(run_daemon("set-aside", node.data_dir))
+        self.assertEqual(numbers_in(node.data_dir / "set-aside" / "1"), list(range(300)))
 
     def test_the_real_volume_returns_after_an_empty_one_has_joined(self):
         nodes = self.start()

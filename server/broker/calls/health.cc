@@ -9,6 +9,7 @@
 #include "server/broker/messages/describe.h"
 #include "server/errors/refusal.h"
 #include "server/metadata/config_schema.h"
+#include "server/metadata/healing.h"
 #include "server/metadata/topic_rules.h"
 
 namespace flotilla::broker {
@@ -46,9 +47,15 @@ void JudgeNodes(const HealthView& view, v1::GetHealthResponse* health, std::vect
       // Only a controller records failures. Without one, only the responding node is known to be alive.
       if (view.controller.value() != 0 || view.reports.contains(id)) health->set_nodes_alive(health->nodes_alive() + 1);
     } else {
+      std::string advice = "start it again";
+      view.image.nodes.ForEach([&](NodeId other_id, const metadata::Shared<metadata::Node>& other) {
+        if (!other->alive || !metadata::IsSameMachine(other->description, node->description)) return;
+        advice = "node " + std::to_string(other_id.value()) +
+                 " runs in its place, so give that its volume back, or run flotilla node remove " + std::to_string(id.value());
+      });
       problems->push_back(Problem(v1::HEALTH_STATUS_WARNING, "NODE_DEAD",
                                   "node " + std::to_string(id.value()) + " (" + node->description.name + ", " +
-                                      node->description.peer_address + ") does not respond; start it again" +
+                                      node->description.peer_address + ") does not respond; " + advice +
                                       (node->mode == metadata::NodeMode::kDecommissioning ? ", or wait until it is decommissioned" : "")));
       problems->back().set_node_id(static_cast<int32_t>(id.value()));
     }

@@ -8,6 +8,8 @@
 
 #include "server/broker/limits.h"
 #include "server/broker/replicas/committed_entry.h"
+#include "server/metadata/tiered_topics.h"
+#include "storage/base/text.h"
 
 namespace flotilla::broker {
 namespace {
@@ -15,6 +17,7 @@ namespace {
 constexpr std::string_view kCompareLogs = "/flotilla.internal.v1.MembershipService/CompareLogs";
 // Each costs the leader a disk read, and its fetches wait for the same thread.
 constexpr size_t kComparedEntriesMax = 100;
+constexpr size_t kComparedReadBytes = flotilla::limits::kMiB;
 constexpr Duration kCompareAgainAfter = std::chrono::milliseconds(500);
 
 Status MissingAtLeader(const internal::v1::CommittedEntry& entry) {
@@ -45,8 +48,8 @@ void LogComparisons::Tick() {
 
 // --- Asking
 
-void LogComparisons::Compare(const internal::v1::CommittedEntry& entry, Done done) {
-  questions_.push_back({.entry = entry, .done = std::move(done)});
+void LogComparisons::Compare(const internal::v1::CommittedEntry& entry, Done done, std::optional<Offset> first) {
+  questions_.push_back({.entry = entry, .done = std::move(done), .unread = first});
 }
 
 void LogComparisons::CompareReplica(GroupId group, Done done) {
@@ -95,7 +98,7 @@ void LogComparisons::OnAnswer(NodeId leader, std::vector<Question> asked, const 
   for (Question& question : asked) {
     const internal::v1::LogMatch match = answered ? response.matches(position++) : internal::v1::LOG_MATCH_UNSPECIFIED;
     if (match == internal::v1::LOG_MATCH_CONTAINED) {
-      question.done(Status());
+      OnContained(std::move(question));
     } else if (match == internal::v1::LOG_MATCH_TRIMMED) {
       OnTrimmed(std::move(question));
     } else if (match == internal::v1::LOG_MATCH_DIVERGED) {
@@ -117,12 +120,32 @@ void LogComparisons::OnTrimmed(Question question) {
   Probe({.question = std::move(question), .low = Offset{0}, .high = end, .probe = end - 1});
 }
 
+void LogComparisons::OnContained(Question question) {
+  const Offset end{question.entry.end_offset()};
+  const Offset first = question.unread.value_or(end);
+  const metadata::PartitionKey* key = member_.image().groups.Find(GroupId{question.entry.group()});
+  if (first >= end || key == nullptr || !metadata::IsTiered(*member_.image().FindTopic(key->topic))) return question.done(Status());
+  Probe({.question = std::move(question), .low = first, .high = end, .probe = first, .reads_all = true});
+}
+
+void LogComparisons::OnRecordsRead(Question question, const ReadAnswer& answer) {
+  const Reason reason = answer.status.reason();
+  if (reason == Reason::kObjectDamaged || RefusalOf(answer.status) == Refusal::kTopicNotFound) return question.done(NotComparable());
+  const Offset next = reason == Reason::kOffsetOutOfRange
+                          ? Offset{ParseNumber<uint64_t>(answer.status.Detail("log_start_offset").value_or("")).value_or(0)}
+                      : answer.status.ok() ? answer.result.next_offset
+                                           : Offset{};
+  if (next <= question.unread) return AskAgainLater(std::move(question));
+  question.unread = next;
+  OnContained(std::move(question));
+}
+
 void LogComparisons::Probe(Search search) {
   const metadata::PartitionKey* key = member_.image().groups.Find(GroupId{search.question.entry.group()});
   if (key == nullptr) return search.question.done(NoLongerStored());
   const ReadCall call{.partition = *key,
                       .start = search.probe,
-                      .max_bytes = 1,
+                      .max_bytes = search.reads_all ? kComparedReadBytes : 1,
                       .deadline = member_.time.In(limits::kPeerCallTimeout),
                       .isolation = IsolationLevel::kReadUncommitted};
   const Caller self{.principal = "", .address = "", .deadline = member_.time.clock().Now() + limits::kPeerCallTimeout};
@@ -132,6 +155,7 @@ void LogComparisons::Probe(Search search) {
 
 void LogComparisons::OnRead(uint64_t token, ReadAnswer answer) {
   Search search = std::move(searches_.extract(token).mapped());
+  if (search.reads_all) return OnRecordsRead(std::move(search.question), answer);
   const Question& question = search.question;
   const Offset end{question.entry.end_offset()};
   const Reason reason = answer.status.reason();
@@ -151,7 +175,7 @@ void LogComparisons::OnRead(uint64_t token, ReadAnswer answer) {
     const partition::FetchedBatch& batch = result.batches.front();
     if (batch.leader_epoch > Term{question.entry.term()}) return question.done(MissingAtLeader(question.entry));
     search.low = std::max(search.probe + 1, batch.base_offset + batch.record_count);
-    if (search.low >= end) return question.done(Status());
+    if (search.low >= end) return OnContained(std::move(search.question));
   }
   if (search.low >= search.high) return question.done(NotComparable());
   search.probe = search.low + (search.high - search.low) / 2;

@@ -31,7 +31,8 @@ class LogComparisons final : public CallService, private ReadSink {
   LogComparisons(const MemberContext& member, const storage::LogReader& store, raft::BlockingExecutor& readers);
   ~LogComparisons() override;
 
-  void Compare(const internal::v1::CommittedEntry& entry, Done done);
+  // `first` is where the copy starts. In a tiered topic the cluster's records from there on are read too, because an object may be damaged.
+  void Compare(const internal::v1::CommittedEntry& entry, Done done, std::optional<Offset> first = std::nullopt);
   // Compares the stored replica, up to the commit index that it has stored now. Any other error: the replica cannot be read.
   void CompareReplica(GroupId group, Done done);
   void Tick() override;
@@ -40,6 +41,7 @@ class LogComparisons final : public CallService, private ReadSink {
   struct Question {
     internal::v1::CommittedEntry entry;
     Done done;
+    std::optional<Offset> unread = {};
     raft::Tick ask_at = 0;
   };
   // The leader's log starts after the entry, but compacted and tiered records keep their leader epochs. A binary search looks for a
@@ -49,6 +51,7 @@ class LogComparisons final : public CallService, private ReadSink {
     Offset low;  // it is in [low, high), if there is one
     Offset high;
     Offset probe;
+    bool reads_all = false;  // the entry is confirmed, and `probe` goes through the copy's offsets
     uint64_t ticket = 0;
   };
   // Another node's request. It waits until this node has confirmed that it leads the groups that seem to lack an entry.
@@ -62,7 +65,9 @@ class LogComparisons final : public CallService, private ReadSink {
   void OnAnswer(NodeId leader, std::vector<Question> asked, const Result<std::string>& answer);
   void AskAgainLater(Question question);
   void OnTrimmed(Question question);
+  void OnContained(Question question);
   void Probe(Search search);
+  void OnRecordsRead(Question question, const ReadAnswer& answer);
   void OnRead(uint64_t token, ReadAnswer answer) override;
 
   void Serve(PendingCall call, const internal::v1::CompareLogsRequest& message);

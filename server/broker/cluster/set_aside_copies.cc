@@ -57,7 +57,9 @@ Status SetAsideCopies::ReadLogs(const storage::LogReader& logs, std::vector<Log>
   for (const GroupId group : logs.Groups()) {
     FLOTILLA_ASSIGN_OR_RETURN(const storage::GroupState state, logs.Load(group));
     FLOTILLA_ASSIGN_OR_RETURN(const auto last, ReadCommittedEntry(logs, group, state.hard_state.commit));
-    if (last) out->push_back({.name = state.identity.label + " (group " + std::to_string(group.value()) + ")", .last = *last});
+    FLOTILLA_ASSIGN_OR_RETURN(const storage::LogBounds bounds, logs.Bounds(group));
+    const std::string name = state.identity.label + " (group " + std::to_string(group.value()) + ")";
+    if (last) out->push_back({.name = name, .last = *last, .first = bounds.start.end_offset});
   }
   return {};
 }
@@ -70,7 +72,7 @@ void SetAsideCopies::OnRead(const std::string& path, const Status& status, const
   for (const Log& log : logs) {
     const GroupId group{log.last.group()};
     copy->second.pending.emplace(group, log.name);
-    comparisons_.Compare(log.last, [this, path, group](const Status& contained) { OnCompared(path, group, contained); });
+    comparisons_.Compare(log.last, [this, path, group](const Status& contained) { OnCompared(path, group, contained); }, log.first);
   }
   DeleteIfRedundant(path);
 }
@@ -124,8 +126,8 @@ std::vector<std::string> SetAsideCopies::Warnings() const {
       if (!logs.empty()) text += std::exchange(separator, "; it ") + (finding + ListOfLogs(logs));
     };
     add("has committed entries that the cluster lacks, in ", copy.unique);
-    add("has logs that were compacted since, and cannot be compared: ", copy.unproven);
-    add("has logs that no leader has confirmed yet: ", copy.pending);
+    add("has logs that cannot be compared, because of compaction or a damaged object: ", copy.unproven);
+    add("has logs that no leader has confirmed yet, and is their last copy if they stay leaderless: ", copy.pending);
     warnings.push_back(text + ". To save its records, run flotillad export-log " + path + " --group GROUP");
   }
   return warnings;

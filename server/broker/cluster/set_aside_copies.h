@@ -27,6 +27,7 @@ class SetAsideCopies final : public CallService {
   struct Log {
     std::string name;  // "orders/3 (group 12)"
     internal::v1::CommittedEntry last;
+    Offset first;
   };
   using LogNames = std::map<GroupId, std::string>;
   struct Copy {
