@@ -7,6 +7,7 @@
 #include "client/cli/profiles.h"
 #include "client/cli/secrets.h"
 #include "client/cli/security_calls.h"
+#include "client/cli/stored_login.h"
 #include "client/text/text.h"
 #include "storage/base/text.h"
 #include "storage/oidc/curl_http.h"
@@ -140,13 +141,13 @@ int LogIn(Session& session, const LoginOptions& options) {
   if (!tokens.ok()) return session.interrupted() ? kExitInterrupted : session.Fail(tokens.error());
   const client::Result<v1::GetIdentityResponse> identity = IdentityOfToken(session, oidc::JwtIn(*tokens));
   if (!identity.ok()) return session.Fail(identity.error());
-  const StoredLogin login{.token = oidc::JwtIn(*tokens),
-                          .refresh_token = (*tokens)["refresh_token"].text(),
-                          .token_endpoint = provider->token_endpoint(),
-                          .client_id = provider->client_id(),
-                          .ca_certificates = provider->ca_certificates(),
-                          .client_secret = TrimSpace(*secret),
-                          .user = identity->user()};
+  StoredLogin login{.token = oidc::JwtIn(*tokens),
+                    .refresh_token = (*tokens)["refresh_token"].text(),
+                    .token_endpoint = provider->token_endpoint(),
+                    .client_id = provider->client_id(),
+                    .ca_certificates = provider->ca_certificates(),
+                    .client_secret = TrimSpace(*secret)};
+  if (const auto identified = IdentifyLogin(session.anonymous_options(), login); !identified.ok()) return session.Fail(identified.error());
   if (const client::Error error = SaveLogin(session, *profile, login); !error.ok()) return session.Fail(error);
   session.Say("logged in as " + identity->user() + "; the profile " + (profile->empty() ? kLoginProfile : *profile) + " has the login");
   if (login.refresh_token.empty())

@@ -38,7 +38,9 @@ std::vector<std::pair<const char*, std::string*>> TextsOfProfile(Profile& profil
           {"login_client_id", &profile.login.client_id},
           {"login_ca", &profile.login.ca_certificates},
           {"login_client_secret", &profile.login.client_secret},
-          {"login_user", &profile.login.user}};
+          {"login_user", &profile.login.user},
+          {"login_roles", &profile.login.roles},
+          {"login_retry_at_ms", &profile.login.retry_at_ms}};
 }
 
 // Throws what the JSON library throws.

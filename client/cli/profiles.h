@@ -21,7 +21,9 @@ struct StoredLogin {
   std::string client_id;
   std::string ca_certificates;
   std::string client_secret = {};
-  std::string user = {};  // empty in a login of 1.0.0
+  std::string user = {};         // empty in a login of 1.0.0
+  std::string roles = {};        // as ExplainToken lists them
+  std::string retry_at_ms = {};  // after a transient error, no command asks the provider before this time
 };
 
 struct Profile {

@@ -32,7 +32,8 @@ struct ProviderOptions {
 // Whether it ends like "a=readers,b=readers". A group may have commas and equals signs too, as in "cn=Smith, John".
 bool HasSeveralMappings(std::string_view rule) {
   const std::string attribute = LowerCase(TrimSpace(rule.substr(0, rule.find('='))));
-  if (attribute == "cn" || attribute == "ou" || attribute == "o" || attribute == "uid" || attribute == "dc") return false;
+  const bool in_directory = attribute == "cn" || attribute == "ou" || attribute == "o" || attribute == "uid" || attribute == "dc";
+  if (in_directory) return rule.find(',') != std::string_view::npos && std::ranges::count(rule.substr(0, rule.find(',')), '=') > 1;
   const size_t comma = rule.rfind(',');
   if (comma == std::string_view::npos || std::ranges::count(rule.substr(comma), '=') != 1) return false;
   const size_t equals = rule.rfind('=', comma);
@@ -111,7 +112,7 @@ int ListProviders(Session& session) {
   if (const client::Error error = session.Call(v1::GetAuthRequest(), &auth); !error.ok()) return session.Fail(error);
   auth.clear_settings();
   if (session.json()) return session.PrintJson(auth), kExitOk;
-  Table table({"NAME", "ISSUER", "AUDIENCE", "CLIENT-ID", "NAME-CLAIM", "GROUPS-CLAIM", "KEYS", "ROLES", "REQUIRES"});
+  Table table({"NAME", "ISSUER", "AUDIENCE", "CLIENT-ID", "NAME-CLAIM", "GROUPS-CLAIM", "KEYS", "ROLES", "REQUIRES", "IDENTITY-CLAIM"});
   for (const v1::IdentityProvider& provider : auth.providers()) {
     std::vector<std::string> audiences = {provider.audience()};
     audiences.insert(audiences.end(), provider.other_audiences().begin(), provider.other_audiences().end());
@@ -124,7 +125,7 @@ int ListProviders(Session& session) {
       required.push_back(one.claim() + "=" + Excerpt(one.value(), one.value().size()));
     table.Add({provider.name(), provider.issuer(), JoinText(audiences), provider.client_id(), provider.name_claim(),
                provider.groups_claim(), std::to_string(oidc::Json::ParseObject(provider.keys())["keys"].items().size()), JoinText(rules),
-               JoinText(required)});
+               JoinText(required), provider.identity_claim().empty() ? "sub" : provider.identity_claim()});
   }
   table.Print(session.out());
   return kExitOk;
@@ -194,7 +195,8 @@ void AddProviderSettings(Command add, ProviderOptions& options) {
   add.AddOption("--name-claim", *provider.mutable_name_claim(), "The claim with the user's name; default: sub").ValueName("CLAIM");
   add.AddOption("--fallback-name-claim", *provider.mutable_fallback_name_claim(), "The same for tokens without that claim; default: none")
       .ValueName("CLAIM");
-  add.AddOption("--identity-claim", *provider.mutable_identity_claim(), "The claim that all tokens of one person share; default: sub")
+  add.AddOption("--identity-claim", *provider.mutable_identity_claim(),
+                "The claim that all tokens of one person share; default: unchanged, or sub")
       .ValueName("CLAIM");
   add.AddOption("--groups-claim", *provider.mutable_groups_claim(),
                 "The claim with the user's groups; default: groups, and with --in-cluster the namespace")

@@ -9,6 +9,7 @@
 #include <ostream>
 
 #include "client/cli/files.h"
+#include "client/text/secret_path.h"
 #include "client/text/text_input.h"
 
 namespace flotilla::cli {
@@ -39,7 +40,9 @@ client::Result<std::string> ReadFileWith(client::Result<std::string> (*read)(con
                                          const std::string& path) {
   if (path == "-") return read(session.input());
   InputFile file(path, [&session] { return session.interrupted(); });
-  if (file.error() != 0) return SecretFileError(path, std::string("cannot be read: ") + std::strerror(file.error()));
+  if (file.error() != 0)
+    return SecretFileError(read == ReadOnlyLine ? ShownSecretPath(path) : path,
+                           std::string("cannot be read: ") + std::strerror(file.error()));
   std::istream in(&file);
   return read({.in = in, .name = path, .error = [&file] { return file.error(); }});
 }

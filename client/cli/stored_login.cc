@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "flotilla/v1/security.pb.h"
+#include "storage/base/text.h"
 #include "storage/oidc/curl_http.h"
 #include "storage/oidc/jwt.h"
 
@@ -11,6 +12,8 @@ namespace {
 
 // Other commands wait for the lock on the profiles meanwhile.
 constexpr Duration kTokenCheckTimeout = std::chrono::seconds(10);
+
+constexpr int64_t kRefreshBackoffMs = 2000;
 
 // The part of its lifetime that the token has left; at most 0 once it has expired.
 double LifetimeLeft(const std::string& token) {
@@ -45,24 +48,12 @@ bool IsSameUser(const StoredLogin& a, const StoredLogin& b) {
 
 bool IsFresh(const StoredLogin& login) { return LifetimeLeft(login.token) > (login.refresh_token.empty() ? 0 : 0.5); }
 
-// Only the cluster knows which claims name the user. Returns why `refreshed` cannot replace `login`, or "".
-client::Result<std::string> ObjectionTo(StoredLogin& refreshed, const StoredLogin& login, client::ClientOptions cluster) {
-  cluster.call_timeout = kTokenCheckTimeout;
-  v1::ExplainTokenRequest request;
-  request.set_provider_token(refreshed.token);
-  v1::ExplainTokenResponse response;
-  if (client::Error error = client::Client(cluster).Call(request, &response); !error.ok()) return error;
-  for (const v1::TokenCheck& check : response.checks()) {
-    if (!check.passed()) return check.detail();
-    if (check.name() == "user") refreshed.user = check.detail();
-  }
-  return IsSameUser(refreshed, login) ? "" : "it is a token of another user, " + refreshed.user;
-}
-
 // Keeps a rotated refresh token even if it fails.
 client::Error Refresh(const LoginToken& source, StoredLogin& login) {
   if (IsFresh(login)) return {};
   if (login.refresh_token.empty()) return LoginEnded(source.profile, "there is no valid token and no refresh token");
+  const int64_t pause_ms = ParseNumber<int64_t>(login.retry_at_ms).value_or(0) - SystemClock().WallMillis();
+  if (pause_ms > 0 && pause_ms <= kRefreshBackoffMs) return RefreshFailed("the provider has just failed, or limits its requests");
   const flotilla::Result<oidc::Json> response =
       oidc::PostForm(oidc::CurlHttp([] { return false; }), {.url = login.token_endpoint, .ca_certificates = login.ca_certificates},
                      {{"grant_type", "refresh_token"},
@@ -71,18 +62,23 @@ client::Error Refresh(const LoginToken& source, StoredLogin& login) {
                       {"refresh_token", login.refresh_token}});
   if (!response.ok()) {
     const std::string cause(response.status().message());
+    if (!response.status().Detail("error")) login.retry_at_ms = std::to_string(SystemClock().WallMillis() + kRefreshBackoffMs);
     return response.status().Detail("error") ? LoginEnded(source.profile, cause) : RefreshFailed(cause);
   }
   if (const std::string rotated = (*response)["refresh_token"].text(); !rotated.empty()) login.refresh_token = rotated;
   StoredLogin refreshed = login;
   refreshed.token = oidc::JwtIn(*response);
-  const client::Result<std::string> objection = ObjectionTo(refreshed, login, source.cluster);
+  client::Result<std::string> objection = IdentifyLogin(source.cluster, refreshed);
   if (!objection.ok()) return RefreshFailed(std::string(objection.error().message()));
+  const bool has_id_token = (*response)["id_token"].present();
+  if (objection->empty() && !IsSameUser(refreshed, login)) objection = "it is a token of another user, " + refreshed.user;
+  // An access token often lacks the groups, and would lose its roles and their denials.
+  if (objection->empty() && !has_id_token && !login.roles.empty() && login.roles != refreshed.roles)
+    objection = std::string("it has other roles");
   if (!objection->empty()) {
-    return LoginEnded(source.profile,
-                      ((*response)["id_token"].present() ? "the refreshed token is not accepted: "
-                                                         : "the provider returned no ID token, and its access token cannot replace one: ") +
-                          *objection);
+    return LoginEnded(source.profile, (has_id_token ? "the refreshed token is not accepted: "
+                                                    : "the provider returned no ID token, and its access token cannot replace one: ") +
+                                          *objection);
   }
   login = std::move(refreshed);
   return {};
@@ -106,6 +102,20 @@ client::Result<StoredLogin> CurrentLogin(const LoginToken& source) {
 }
 
 }  // namespace
+
+client::Result<std::string> IdentifyLogin(client::ClientOptions cluster, StoredLogin& login) {
+  cluster.call_timeout = kTokenCheckTimeout;
+  v1::ExplainTokenRequest request;
+  request.set_provider_token(login.token);
+  v1::ExplainTokenResponse response;
+  if (client::Error error = client::Client(cluster).Call(request, &response); !error.ok()) return error;
+  for (const v1::TokenCheck& check : response.checks()) {
+    if (!check.passed()) return check.detail();
+    if (check.name() == "user") login.user = check.detail();
+    if (check.name() == "roles") login.roles = check.detail().substr(0, check.detail().find(';'));
+  }
+  return std::string();
+}
 
 client::Result<std::string> LoginToken::operator()() const {
   FLOTILLA_ASSIGN_OR_RETURN_ERROR(const StoredLogin login, CurrentLogin(*this));

@@ -7,6 +7,9 @@
 
 namespace flotilla::cli {
 
+// Sets the user and the roles, which only the cluster knows how to read from the token. Returns why it refuses the token, or "".
+client::Result<std::string> IdentifyLogin(client::ClientOptions cluster, StoredLogin& login);
+
 // A token callback. Any thread.
 struct LoginToken {
   // The profile's JWT. After half of its lifetime it is refreshed at the provider, and saved if the cluster accepts it as the same user.

@@ -6,6 +6,8 @@
 #include <functional>
 #include <utility>
 
+#include "client/text/secret_path.h"
+
 namespace flotilla::gateway {
 namespace {
 
@@ -20,6 +22,9 @@ Result<client::ClientOptions> ClientOptionsOf(const GatewayConfig& settings) {
   options.brokers.push_back(settings.brokers);
   options.tls = settings.cluster_tls;
   if (!settings.api_key_file.empty()) {
+    if (const std::string shown = cli::ShownSecretPath(settings.api_key_file); shown != settings.api_key_file) {
+      return Status(Reason::kInvalidArgument, "cluster.api_key_file: cannot find " + shown);
+    }
     FLOTILLA_ASSIGN_OR_RETURN(const std::string text, ReadTextFile(settings.api_key_file));
     options.api_key = text.substr(0, text.find_last_not_of(" \t\r\n") + 1);
     if (options.api_key.empty()) return Status(Reason::kInvalidArgument, "cluster.api_key_file is empty: " + settings.api_key_file);

@@ -87,7 +87,7 @@ identityProviders: {}
 #    boundTokens: refuse # or accept
 #    nameClaim: sub
 #    fallbackNameClaim: ""
-#    identityClaim: sub
+#    identityClaim: sub # stays if you remove it
 #    groupsClaim: groups
 #    groupsSeparator: ""
 #    clientId: "" # the public client with which the console and the CLI sign people in

@@ -265,6 +265,10 @@ Verdict Judge(const Image& image, std::string_view principal, const Need& need) 
 Status Permit(const Image& image, std::string_view principal, const Need& need) {
   if (Judge(image, principal, need).allowed) return {};
   const std::string_view user = UserOf(principal);
+  // The retry is refused as a whole, and its client then logs in again.
+  if (FindUser(image, user) == nullptr && !ProviderNameOf(user).empty()) {
+    return Status(Reason::kOverloaded, "user " + Quoted(user) + " has just been evicted or deleted, or is not known here yet; retry");
+  }
   if (FindUser(image, user) == nullptr) {
     return Refuse(Refusal::kUnauthenticated, "the caller is no user of this cluster; use an API key, a password or a user's certificate");
   }

@@ -37,10 +37,10 @@ bool HasIssued(const Provider& provider, const oidc::Jwt& jwt) {
   return provider.issuer() == issuer || (issuer == "accounts.google.com" && provider.issuer() == "https://" + issuer);
 }
 
-std::vector<std::string> SplitGroups(std::string_view text, std::string_view separators) {
+std::vector<std::string> SplitGroups(std::string_view text, std::string_view separator) {
   std::vector<std::string> groups;
-  for (size_t at = 0, end = 0; at < text.size(); at = end + 1) {
-    end = std::min(text.find_first_of(separators, at), text.size());
+  for (size_t at = 0, end = 0; at < text.size(); at = end + separator.size()) {
+    end = std::min(text.find(separator, at), text.size());
     const std::string_view group = text.substr(at, end - at);
     const size_t first = group.find_first_not_of(' ');
     if (first != std::string_view::npos) groups.emplace_back(group.substr(first, group.find_last_not_of(' ') + 1 - first));
@@ -154,6 +154,7 @@ class TokenChecks {
     for (const auto& [claim, accepted] : required) {
       std::vector<std::string> values;
       for (const oidc::Json& value : jwt_->Values(claim)) values.push_back(value.scalar().value_or(""));
+      if (claim == provider_->groups_claim()) values = Separated(std::move(values));
       if (std::ranges::find_first_of(values, accepted) != values.end()) continue;
       return TokenRefused("the provider " + provider_->name() + " requires another value of the claim " + QuotedClaim(claim) +
                           "; the token has " + QuotedClaims(values));
@@ -199,12 +200,17 @@ class TokenChecks {
                             " are not strings; for objects, the provider's --groups-claim must name their member, as in groups.name");
     }
     // Entra ID does this above 200 groups.
-    const bool left_out = jwt_->claims["_claim_names"][claim].present() || (claim == "groups" && jwt_->claims["hasgroups"].present());
+    const bool left_out = jwt_->claims["_claim_names"][claim.substr(0, claim.find('.'))].present() ||
+                          (claim.starts_with("groups") && jwt_->claims["hasgroups"].present());
     if (needed && groups.empty() && left_out) {
       return TokenRefused("the user has too many groups, so the provider sent a link instead; have it send only this application's");
     }
-    const std::string text = jwt_->Claim(claim).text();
-    return text.empty() || provider_->groups_separator().empty() ? groups : SplitGroups(text, provider_->groups_separator());
+    return Separated(std::move(groups));
+  }
+
+  std::vector<std::string> Separated(std::vector<std::string> groups) const {
+    const std::string text = jwt_->Claim(provider_->groups_claim()).text();
+    return text.empty() || provider_->groups_separator().empty() ? std::move(groups) : SplitGroups(text, provider_->groups_separator());
   }
 
   Result<std::string> Roles() {

@@ -49,13 +49,16 @@ void EndSessions(Subject* user) {
 }
 
 // Frees a row for a first login. Only users without grants and quotas are evicted, and their next login stores them again. Users without
-// roles come first, and then those of the provider that has the most, so that strangers evict each other.
+// a mapped group come first, and then those of the provider that has the most, so that strangers evict each other.
 Records Evictions(const Image& image) {
   if (image.subjects.size() < limits::kSubjectsByLoginMax) return {};
   std::map<std::pair<bool, std::string_view>, std::vector<const Subject*>> by_kind;
-  image.subjects.ForEach([&by_kind](const std::string& /*name*/, const metadata::Shared<Subject>& user) {
-    if (user->has_login() && !IsConfigured(*user)) by_kind[{user->roles().empty(), ProviderNameOf(user->name())}].push_back(user.get());
-  });
+  for (const Provider& provider : SettingsOf(image).providers()) {
+    const auto roles_of_all = std::ranges::count_if(provider.role_rules(), std::not_fn(NamesGroups));
+    for (const Subject* user : UsersOf(image, provider.name())) {
+      if (user->has_login() && !IsConfigured(*user)) by_kind[{user->roles_size() <= roles_of_all, provider.name()}].push_back(user);
+    }
+  }
   const auto kind = std::ranges::max_element(by_kind, {}, [](const auto& one) { return std::pair(one.first.first, one.second.size()); });
   if (kind == by_kind.end()) return {};
   std::vector<const Subject*>& users = kind->second;
@@ -144,9 +147,14 @@ Result<Records> DecideEnrollment(const Image& image, const UserEnrollment& login
 Records RevokeLogins(const Image& image, const Provider& provider, const std::function<bool(const Subject&)>& affected) {
   std::set<std::string> possible;
   for (const auto& rule : provider.role_rules()) possible.insert(std::string(kRolePrefix) + rule.role());
+  const bool crowded = IsCrowded(image);
   Records records;
   for (const Subject* user : UsersOf(image, provider.name())) {
     if (!user->has_login() || !affected(*user)) continue;
+    if (crowded && !IsConfigured(*user)) {  // it may be one of the strangers that the change keeps out
+      records.push_back(Removal(user->name()));
+      continue;
+    }
     Subject revoked = *user;
     EndSessions(&revoked);
     KeepRoles(possible, &revoked);

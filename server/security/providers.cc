@@ -1,6 +1,7 @@
 #include "server/security/providers.h"
 
 #include <algorithm>
+#include <array>
 #include <numeric>
 #include <set>
 #include <utility>
@@ -23,8 +24,9 @@ using Records = std::vector<metadata::Record>;
 bool SupportsClaims(const Image& image) { return image.feature_level() >= feature::kProviderClaims.level; }
 
 void FillInDefaults(const Image& image, v1::IdentityProvider* provider) {
+  const Provider* before = FindProvider(image, provider->name());
+  if (provider->identity_claim().empty() && before != nullptr) provider->set_identity_claim(before->identity_claim());
   if (provider->bound_tokens() == v1::BOUND_TOKENS_UNSPECIFIED && SupportsClaims(image)) {
-    const Provider* before = FindProvider(image, provider->name());
     provider->set_bound_tokens(before == nullptr ? v1::BOUND_TOKENS_REFUSE : static_cast<v1::BoundTokens>(before->bound_tokens()));
   }
   if (provider->identity_claim() == "sub") provider->clear_identity_claim();
@@ -69,6 +71,10 @@ Status CheckRules(const v1::IdentityProvider& provider) {
   if (!v1::BoundTokens_IsValid(provider.bound_tokens())) return InvalidField("bound_tokens", "is not known");
   if (provider.groups_separator().find_first_not_of(" ,;:|/+") != std::string::npos) {
     return InvalidField("groups_separator", "is " + Quoted(provider.groups_separator()) + "; use a space, or any of , ; : | / +");
+  }
+  constexpr std::array<std::string_view, 5> kPrompts = {"", "consent", "login", "select_account", "login consent"};
+  if (std::ranges::count(kPrompts, provider.prompt()) == 0) {
+    return InvalidField("prompt", "is " + Quoted(provider.prompt()) + "; use consent, login or select_account");
   }
   FLOTILLA_RETURN_IF_ERROR(CheckCount(static_cast<size_t>(provider.required_claims_size()), limits::kRequiredClaimsMax, "required claims"));
   for (const v1::RequiredClaim& required : provider.required_claims()) {
@@ -189,9 +195,14 @@ std::vector<std::string> AdmissionWarnings(const Image& image, const Provider& p
     warnings.emplace_back("scopes in one string count as one group; separate them with --groups-separator ' '");
   }
   for (const auto& rule : provider.role_rules()) {
-    if (NamesGroups(rule) && rule.group().ends_with('*')) {
-      warnings.push_back("the * in the group " + Quoted(rule.group()) + " is no wildcard; for a prefix, use --role-prefix without it");
-    }
+    if (!NamesGroups(rule) || !rule.group().ends_with('*')) continue;
+    warnings.push_back("the * in the group " + Quoted(rule.group()) + " is no wildcard; a prefix is given without it, to --role-prefix");
+  }
+  std::vector<std::string> texts = AudiencesOf(provider);
+  for (const auto& one : provider.required_claims()) texts.push_back(one.claim().substr(one.claim().size() - 1) + one.value());
+  for (const std::string& text : texts) {
+    if (text.find_first_of(",*!=") == std::string::npos) continue;
+    warnings.emplace_back("audiences and required claims are compared literally, also , * ! and =; repeat the option for several values");
   }
   if (!SupportsClaims(image)) {
     warnings.emplace_back("until `flotilla cluster upgrade`, all tokens of a user share their roles, and bound tokens (cnf) are accepted");

@@ -48,7 +48,11 @@ Result<Json> Exchange(const Http& http, const HttpRequest& request, const std::v
                            error == "temporarily_unavailable" || error == "server_error";
     return transient ? status : Status(status).With("error", error);
   }
-  if (response->status != 200) return ProviderError(request.url, "the response has HTTP status " + std::to_string(response->status));
+  if (response->status != 200) {
+    const Status status = ProviderError(request.url, "the response has HTTP status " + std::to_string(response->status));
+    // Some providers refuse a grant without a code.
+    return response->status == 400 || response->status == 401 || response->status == 403 ? Status(status).With("error", "refused") : status;
+  }
   if (!body.present()) return ProviderError(request.url, "the response is not a JSON object");
   return body;
 }

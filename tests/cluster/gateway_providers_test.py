@@ -8,7 +8,7 @@ from http_api_test import HTTP, HttpCalls
 from kafka_records import raw_produce, record_batch
 from kafka_wire import Api, array, byte_string, string
 from mock_provider import AUDIENCE, MockProvider
-from nodes import PATIENCE_S
+from nodes import PATIENCE_S, wait_until
 from scene import main
 
 TOPIC_AUTHORIZATION_FAILED, ILLEGAL_SASL_STATE, SASL_FAILED = 29, 34, 58
@@ -76,6 +76,13 @@ class GatewayProvidersTest(HttpCalls, SecuredGatewayScene):
                 web = self.request("POST", f"/topics/{self.topic}/records", b"1", headers)
                 self.assertEqual((kafka.error, web.status), (0, 200) if token == deploy else (TOPIC_AUTHORIZATION_FAILED, 403))
         self.assertEqual(len(self.client.values(self.topic)), 4)
+
+    def test_a_token_in_place_of_the_key_file_is_not_logged(self):
+        gateway = self.extra_gateway({"cluster": {"api_key_file": self.provider.token("ann")}}, start=False)
+        gateway.start(wait=False)
+        wait_until("it has ended", lambda: not gateway.running)
+        self.assertIn("may be the secret", gateway.log())
+        self.assertNotIn("eyJ", gateway.log())
 
     def test_a_refused_client_learns_the_cause(self):
         for token, cause in ((self.provider.token("ann", aud="mail"), "audience"), (self.large_token(800), "the limit is 16384")):

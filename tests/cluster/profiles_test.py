@@ -104,7 +104,7 @@ class IdentityTest(Scene):
             (self.there, {"PASSWORD": "p"}, "no user"),
             (self.there, {"USER": "ann"}, "--password-file"),
             (f"{self.there} --api-key-file empty", {}, "empty is empty"),
-            (f"{self.there} --api-key-file missing", {}, "missing cannot be read"),
+            (f"{self.there} --api-key-file missing", {}, "may be the secret) cannot be read"),
             (f"{self.there} --api-key-file certs/n1.key", {}, "several lines"),
         ]:
             self.assertIn(why, self.flotilla(f"topic list {words}", status=2, **variables))

@@ -21,7 +21,7 @@ REFRESH_TOKEN = "1//refresh-Zm9vYmFyYmF6cXV4"
 class ProviderRefreshTest(ProviderScene):
     def setUp(self):
         super().setUp()
-        self.assert_ends(self.add("--client-id ui --name-claim email --identity-claim email"))
+        self.assert_ends(self.add("--client-id ui --name-claim email --identity-claim email --role frozen=frozen"))
         self.person = {"XDG_CONFIG_HOME": tempfile.mkdtemp(dir=self.folder), "FLOTILLA_PROFILE": "work"}
         said(run_cli("profile", "add", "work", "-b", self.cluster.addresses(), "--ca", self.secured.settings["ca"],
                      environment={**self.person, "FLOTILLA_PROFILE": "none"}))
@@ -61,7 +61,8 @@ class ProviderRefreshTest(ProviderScene):
         session = self.login(self.id_token()).token
         self.wait_for_expiry()
         for access_token, cause in (("opaque", "not a signed JWT"), (self.provider.token("1", aud="openid", email="ann"), "audience"),
-                                    (self.provider.token("1", email="bob"), "corp/bob")):
+                                    (self.provider.token("1", email="bob"), "corp/bob"),
+                                    (self.provider.token("1", email="ann", groups="frozen"), "other roles")):
             self.provider.answers["/token"] = lambda _: (200, {"access_token": access_token})
             done = run_cli("auth", "whoami", environment=self.person)
             for message in (done.stderr, self.refresh(renew=session).details()):
@@ -87,6 +88,13 @@ class ProviderRefreshTest(ProviderScene):
         self.provider.answers["/token"] = lambda _: (200, {"access_token": self.provider.token("ann@okta", email="ann")})
         self.client.write(self.topic, b"last")
         self.assertEqual((consumer.communicate(timeout=60)[0].split(), consumer.returncode), (["first", "last"], 0))
+
+    def test_a_refusal_without_a_code_ends_the_login(self):
+        said(self.log_in())
+        self.provider.answers["/token"] = lambda _: (400, None)
+        self.wait_for_expiry()
+        self.assert_ends(run_cli("auth", "whoami", environment=self.person), EXIT_DENIED, "run flotilla login")
+        self.assertEqual(self.refresh().code(), grpc.StatusCode.UNAUTHENTICATED)
 
     def test_an_error_that_repeats_the_refresh_token_is_audited_without_it(self):
         for error in ({"error": "invalid_grant", "error_description": f"Invalid refresh token: {REFRESH_TOKEN[:20]}..."},

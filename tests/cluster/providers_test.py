@@ -94,9 +94,11 @@ class ProvidersTest(ProviderScene):
         self.assert_ends(self.add(rules), 0, "is no wildcard")
         self.assertEqual([roles(groups=groups) for groups in ("a,7", ["ab", 7], "a*")], ["none", "b", "literal"])
         self.assert_ends(self.add(f"--groups-separator , {rules}"))
-        self.assertEqual([roles(groups=groups) for groups in ("a, 7,", ["a,7"])], ["a, b", "none"])
+        self.assertEqual([roles(groups=groups) for groups in ("a, 7,", ["a,7"], "Team a, 7")], ["a, b", "none", "b"])
         self.assert_ends(self.add(f"--groups-claim groups.name {rules}"))
         self.assertEqual(roles(groups=[{"name": "a"}, {"name": "7"}]), "a, b")
+        self.assertIn("too many groups", roles(_claim_names={"groups": "src1"}))
+        self.assert_ends(self.add(f"--require hd=a.org,b.org {rules}"), 0, "compared literally")
 
     def test_a_bound_token_is_accepted_only_by_choice(self):
         token = self.provider.token("ann", cnf={"jkt": "0ZcOCORZNYy"})
@@ -181,7 +183,8 @@ class ProvidersTest(ProviderScene):
             self.assert_ends(self.attempt("auth whoami", self.bearing(pasted)), EXIT_DENIED, "give only the")
         for command in (f"--token-file {token} auth whoami", f"auth explain-token {token}", f"auth explain-token Bearer {token}",
                         f"--api-key-file {token} auth whoami", f"--user a --password-file {token} -o json auth whoami",
-                        f"--api-key-file {self.login(token).token} auth whoami"):
+                        f"--api-key-file {self.login(token).token} auth whoami",
+                        "login --client-secret-file GOCSPX-4uHgMPm-1o7Sk/geV6Cu5clXFsxl"):
             done = self.attempt(command, self.secured.anonymous)
             self.assert_ends(done, EXIT_USAGE)
             self.assertNotIn(max(command.split(), key=len)[-40:], done.stderr)
@@ -229,6 +232,7 @@ class ProvidersTest(ProviderScene):
         self.assert_ends(self.add("--name-claim email --identity-claim oid --replace"), 0, "next login")
         self.assertEqual([self.whoami(token) for token in (second, first)], ["corp/ann"] * 2)
         self.do("acl check corp/ann read topic:own")
+        self.assert_ends(self.add("--name-claim email --role a=b --replace"))  # keeps the identity claim
         self.assertIn("another subject", self.explain(self.provider.token("app1", email="ann", oid="2"))["detail"])
 
     def test_removing_a_rule_or_the_provider_ends_sessions(self):

@@ -297,6 +297,11 @@ class LoginCalls final : public CallService {
     const int64_t lifetime_ms = std::min(verdict.expires_at_ms - member_.time.clock().WallMillis(), TokenLifetimeMs());
     if (lifetime_ms <= 0) return login.call.Fail(Status(Reason::kOverloaded, "the token has expired during the login; try a new one"));
     const security::RoleSet roles = security::RolesOf(member_.image(), verdict.login);
+    // An access token often lacks the groups, and would lose its roles and their denials.
+    if (const auto last = security::TokenOf(login.renew, **user);
+        !login.cause_prefix.empty() && last && last->roles && last->roles != roles) {
+      return RefuseToken(login, Refuse(Refusal::kUnauthenticated, login.cause_prefix + "it has other roles"));
+    }
     if (login.method == kLoginCall) return GiveToken(login, **user, lifetime_ms, roles);
     Authenticated(login, security::TokenCredentialId(**user, roles), lifetime_ms);
   }

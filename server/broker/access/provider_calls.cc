@@ -59,7 +59,7 @@ class ControllerProviderCalls final : public ProviderCalls {
     if (security::IsCrowded(member_.image())) {
       warnings.push_back("TOO_MANY_USERS: there are " + std::to_string(member_.image().subjects.size()) +
                          " users and roles, so first logins evict users of identity providers; if `flotilla user list` shows strangers, "
-                         "keep them out with --require or --require-role, and delete them");
+                         "keep them out with --require or --require-role, which also deletes them");
     }
     return warnings;
   }

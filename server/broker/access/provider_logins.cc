@@ -71,8 +71,9 @@ void ProviderLogins::OnVerified(const security::ProviderToken& token, const std:
   --verifying_;
   if (verdict.stale_providers.empty() || (fetch && fetch->ok())) return then(verdict);
   if (fetch) return then(*fetch);
-  if (awaiting_keys_ >= security::limits::kLoginsWaitingMax) return then(TooManyLogins("wait for a provider's keys", awaiting_keys_));
-  ++awaiting_keys_;
+  const size_t waiting = awaiting_keys_.count(verdict.stale_providers.front());
+  if (waiting >= security::limits::kLoginsWaitingMax) return then(TooManyLogins("wait for this provider's keys", waiting));
+  const auto entry = awaiting_keys_.insert(verdict.stale_providers.front());
   struct Fetches {
     size_t pending = 0;
     Status status = {};
@@ -81,10 +82,10 @@ void ProviderLogins::OnVerified(const security::ProviderToken& token, const std:
   for (const std::string& provider : verdict.stale_providers) {
     internal::v1::KeyRefresh refresh;
     refresh.set_provider(provider);
-    CallController(ProviderCalls::kRefreshKeys, refresh, [this, token, then, fetches](const Status& status) {
+    CallController(ProviderCalls::kRefreshKeys, refresh, [this, token, then, fetches, entry](const Status& status) {
       if (!status.ok()) fetches->status = status;
       if (--fetches->pending > 0) return;
-      --awaiting_keys_;
+      awaiting_keys_.erase(entry);
       Verify(token, fetches->status, then);
     });
   }

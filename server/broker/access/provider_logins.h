@@ -42,7 +42,7 @@ class ProviderLogins {
   const MemberContext member_;
   std::multiset<std::string> redeeming_;  // the provider of each grant in flight
   size_t verifying_ = 0;
-  size_t awaiting_keys_ = 0;
+  std::multiset<std::string> awaiting_keys_;  // the provider of each token that waits
 };
 
 // OVERLOADED: "`limit` logins `what`".

@@ -42,7 +42,7 @@ class ProviderUsersTest : public SecurityScene {
   }
   std::string TokenFor(const std::string& name) const { return SignToken({.session = session_, .until_ms = 1}, *FindUser(image(), name)); }
   std::string TokenFor(const UserEnrollment& login) const {
-    return SignToken({.session = session_, .until_ms = 1, .roles = RolesOf(image(), login)}, *FindUser(image(), login.user()));
+    return SignToken({.session = session_, .until_ms = limits::kDayMs, .roles = RolesOf(image(), login)}, *FindUser(image(), login.user()));
   }
   std::string PrincipalFor(const std::string& token) const {
     const Result<Identity> identity = Identify(image(), Bearing(token));
@@ -136,6 +136,10 @@ TEST_F(ProviderUsersTest, StrangersEvictOnlyEachOtherAndLockNobodyOut) {
   EXPECT_EQ(FindUser(image(), "public/0"), nullptr);
   for (const char* user : {"corp/staff", "corp/guest", "public/granted", "public/9999"})
     EXPECT_NE(FindUser(image(), user), nullptr) << user;
+  EXPECT_EQ(ReasonOf(Permit(image(), "public/0 ", {})), "OVERLOADED");  // its calls in flight are retried
+
+  Apply(RevokeLogins(image(), *FindProvider(image(), "public"), [](const Subject&) { return true; }));
+  EXPECT_EQ(UsersOf(image(), "public").size(), 1U);
 }
 
 TEST_F(ProviderUsersTest, AProviderOfAnEarlierVersionWarnsOfBoundTokensUntilAnAdministratorChooses) {
