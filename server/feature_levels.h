@@ -65,6 +65,7 @@ inline constexpr Feature kKafkaBatches{9, "Compressed Kafka batches are stored a
 
 inline constexpr Feature kTokenRoles{10, "Each token of an identity provider has its own roles."};
 inline constexpr Feature kProviderClaims{10, "Required claims, and the other provider settings that came after 1.0.0."};
+inline constexpr Feature kStoredDescriptions{10, "The object store has the current name, partitions and settings of each tiered topic."};
 
 // Every feature, ordered by level.
 inline constexpr std::array kAll = {kBase,
@@ -105,7 +106,8 @@ inline constexpr std::array kAll = {kBase,
                                     kSchemaValidation,
                                     kKafkaBatches,
                                     kTokenRoles,
-                                    kProviderClaims};
+                                    kProviderClaims,
+                                    kStoredDescriptions};
 
 inline constexpr uint32_t kLowestLevel = kAll.front().level;
 inline constexpr uint32_t kHighestLevel = kAll.back().level;

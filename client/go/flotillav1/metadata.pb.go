@@ -263,6 +263,14 @@ const (
 	CopyHoleKind_COPY_HOLE_KIND_DIVERGED CopyHoleKind = 4
 	// The copy was promoted before it had these offsets.
 	CopyHoleKind_COPY_HOLE_KIND_NOT_COPIED CopyHoleKind = 5
+	// An object store or a backup lacked the file with these offsets. This kind and the next two are listed once they are skipped.
+	CopyHoleKind_COPY_HOLE_KIND_MISSING CopyHoleKind = 6
+	// That file was damaged.
+	CopyHoleKind_COPY_HOLE_KIND_DAMAGED CopyHoleKind = 7
+	// The record has no equivalent in Flotilla, such as a Kafka record with a header name that is not UTF-8.
+	CopyHoleKind_COPY_HOLE_KIND_NOT_REPRESENTABLE CopyHoleKind = 8
+	// The offsets were behind an open transaction. Only an export has this kind.
+	CopyHoleKind_COPY_HOLE_KIND_OPEN_TRANSACTION CopyHoleKind = 9
 )
 
 // Enum value maps for CopyHoleKind.
@@ -274,6 +282,10 @@ var (
 		3: "COPY_HOLE_KIND_RECREATED",
 		4: "COPY_HOLE_KIND_DIVERGED",
 		5: "COPY_HOLE_KIND_NOT_COPIED",
+		6: "COPY_HOLE_KIND_MISSING",
+		7: "COPY_HOLE_KIND_DAMAGED",
+		8: "COPY_HOLE_KIND_NOT_REPRESENTABLE",
+		9: "COPY_HOLE_KIND_OPEN_TRANSACTION",
 	}
 	CopyHoleKind_value = map[string]int32{
 		"COPY_HOLE_KIND_UNSPECIFIED":       0,
@@ -282,6 +294,10 @@ var (
 		"COPY_HOLE_KIND_RECREATED":         3,
 		"COPY_HOLE_KIND_DIVERGED":          4,
 		"COPY_HOLE_KIND_NOT_COPIED":        5,
+		"COPY_HOLE_KIND_MISSING":           6,
+		"COPY_HOLE_KIND_DAMAGED":           7,
+		"COPY_HOLE_KIND_NOT_REPRESENTABLE": 8,
+		"COPY_HOLE_KIND_OPEN_TRANSACTION":  9,
 	}
 )
 
@@ -873,7 +889,8 @@ type CopyInfo struct {
 	// FetchedPartition.read_since_ms of the first read of a compacted origin, stored before the first append. Every later
 	// read sends it, so that missed tombstones are detected across restarts. 0: not read as a compacted partition yet.
 	ReadSinceMs []int64 `protobuf:"varint,3,rep,packed,name=read_since_ms,json=readSinceMs,proto3" json:"read_since_ms,omitempty"`
-	// What the copy is known to lack; at most 1,000. A hole is stored before the copy's end offset passes it.
+	// What the copy is known to lack, also because its origin does; at most 1,000.
+	// A hole is stored before the copy's end offset passes it.
 	Holes []*CopyHole `protobuf:"bytes,4,rep,name=holes,proto3" json:"holes,omitempty"`
 	// Set once the copy's end offsets are final. Absent: it was not promoted.
 	Promotion *CopyPromotion `protobuf:"bytes,5,opt,name=promotion,proto3" json:"promotion,omitempty"`
@@ -1497,14 +1514,18 @@ const file_flotilla_v1_metadata_proto_rawDesc = "" +
 	"\x1cCOPY_ORIGIN_KIND_UNSPECIFIED\x10\x00\x12\x1d\n" +
 	"\x19COPY_ORIGIN_KIND_FLOTILLA\x10\x01\x12\x1a\n" +
 	"\x16COPY_ORIGIN_KIND_KAFKA\x10\x02\x12\x1b\n" +
-	"\x17COPY_ORIGIN_KIND_BACKUP\x10\x03*\xca\x01\n" +
+	"\x17COPY_ORIGIN_KIND_BACKUP\x10\x03*\xcd\x02\n" +
 	"\fCopyHoleKind\x12\x1e\n" +
 	"\x1aCOPY_HOLE_KIND_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16COPY_HOLE_KIND_TRIMMED\x10\x01\x12$\n" +
 	" COPY_HOLE_KIND_MISSED_TOMBSTONES\x10\x02\x12\x1c\n" +
 	"\x18COPY_HOLE_KIND_RECREATED\x10\x03\x12\x1b\n" +
 	"\x17COPY_HOLE_KIND_DIVERGED\x10\x04\x12\x1d\n" +
-	"\x19COPY_HOLE_KIND_NOT_COPIED\x10\x05*\x8d\x01\n" +
+	"\x19COPY_HOLE_KIND_NOT_COPIED\x10\x05\x12\x1a\n" +
+	"\x16COPY_HOLE_KIND_MISSING\x10\x06\x12\x1a\n" +
+	"\x16COPY_HOLE_KIND_DAMAGED\x10\a\x12$\n" +
+	" COPY_HOLE_KIND_NOT_REPRESENTABLE\x10\b\x12#\n" +
+	"\x1fCOPY_HOLE_KIND_OPEN_TRANSACTION\x10\t*\x8d\x01\n" +
 	"\n" +
 	"TopicState\x12\x1b\n" +
 	"\x17TOPIC_STATE_UNSPECIFIED\x10\x00\x12\x18\n" +
