@@ -7,7 +7,7 @@ flotilla_library(
   SOURCES acl_commands.cc
           admin_text.cc
           auth_commands.cc
-          backup_commands.cc
+          account_text.cc backup_commands.cc
           backup_place.cc
           backup_text.cc
           balance_command.cc

@@ -5,6 +5,7 @@
 #include <optional>
 #include <system_error>
 
+#include "client/cli/account_text.h"
 #include "client/cli/admin_text.h"
 #include "client/cli/backup_place.h"
 #include "client/cli/backup_text.h"
@@ -12,6 +13,7 @@
 #include "client/cli/copy_options.h"
 #include "client/cli/exit_codes.h"
 #include "client/cli/files.h"
+#include "client/cli/tier_place.h"
 #include "client/copy/backup/create.h"
 #include "client/copy/backup/errors.h"
 #include "client/copy/backup/restore_offsets.h"
@@ -34,6 +36,7 @@ struct BackupArguments {
   std::string until;
   std::string new_name;
   std::string older_than;
+  std::string tier;
   std::optional<int32_t> keep;
   std::optional<int32_t> replicas;
   bool access = false;
@@ -41,6 +44,7 @@ struct BackupArguments {
   bool no_offsets = false;
   bool only_offsets = false;
   bool dry_run = false;
+  bool skip_damaged = false;
 
   copy::BackupLimits limits() const {
     return {.bytes_per_second = static_cast<uint64_t>(ParseBytes(rate).value_or(0)), .wait = *ParseDuration(wait)};
@@ -84,6 +88,27 @@ client::Error BackupDamageError(const copy::BackupVerification& result) {
       result.damaged.front().message + (others == 0 ? "" : "; other damaged or missing files: " + std::to_string(others)));
 }
 
+int EndWithBackup(Session& session, const copy::BackupSummary& summary) {
+  return EndWithAccount(session, copy::AccountOf(summary.holes, summary.unavailable),
+                        {.summary = "backup " + summary.id + " is incomplete", .exit_code = kExitPartial});
+}
+
+// Lists show a user only what it may describe.
+void WarnOfHiddenResources(Session& session, bool with_topics) {
+  for (const auto& [kind, noun] : {std::pair(v1::RESOURCE_KIND_TOPIC, "topics"), std::pair(v1::RESOURCE_KIND_GROUP, "groups")}) {
+    v1::CheckAccessRequest request;
+    v1::Grant& all = *request.add_batch();
+    all.set_action(v1::ACTION_DESCRIBE);
+    all.set_kind(kind);
+    all.set_prefix(true);
+    v1::CheckAccessResponse response;
+    if ((kind == v1::RESOURCE_KIND_TOPIC && !with_topics) || !session.Call(request, &response).ok() || response.batch_allowed().empty() ||
+        response.batch_allowed(0))
+      continue;
+    session.Say(std::string("warning: this user may not describe all ") + noun + ", so the backup has only those that it sees");
+  }
+}
+
 int RunBackupCreate(Session& session, copy::ObjectStore& store, const BackupArguments& arguments) {
   const client::Result<copy::BackupSummary> summary =
       BackUpCluster(session, session.client(), store,
@@ -94,11 +119,12 @@ int RunBackupCreate(Session& session, copy::ObjectStore& store, const BackupArgu
                      .list_leaderless = [&session] { return ListLeaderlessPartitions(session.client()); }});
   if (!summary.ok()) return FailCopy(session, summary.error().Prefixed("no backup was created"));
   if (summary->topics.empty()) session.Say("warning: the backup has no topic; check the cluster and this user's grants");
+  WarnOfHiddenResources(session, /*with_topics=*/arguments.topics.empty());
   PrintCreatedBackup(session, *summary);
-  if (!summary->unavailable.empty()) return kExitPartial;  // the metrics stay those of the last complete backup
-  if (arguments.metrics_file.empty()) return kExitOk;
+  const int code = EndWithBackup(session, *summary);
+  if (arguments.metrics_file.empty() || !summary->unavailable.empty()) return code;  // the metrics stay those of the last complete backup
   const int failure = ReplaceFile(arguments.metrics_file, BackupMetricsText(arguments.place.place, *summary), 0644);
-  if (failure == 0) return kExitOk;
+  if (failure == 0) return code;
   return session.Fail(
       copy::BackupError(client::ErrorCode::kFailedPrecondition, "WRITE_FAILED",
                         "--metrics-file: cannot write " + arguments.metrics_file + ": " + std::generic_category().message(failure)));
@@ -118,7 +144,7 @@ int RunBackupVerify(Session& session, copy::ObjectStore& store, const BackupArgu
   if (!result.ok()) return FailCopy(session, result.error());
   PrintBackupVerification(session, *result);
   if (!result->damaged.empty()) return session.Fail(BackupDamageError(*result));
-  return result->backups.back().unavailable.empty() ? kExitOk : kExitPartial;
+  return EndWithBackup(session, result->backups.back());
 }
 
 int RunBackupPrune(Session& session, copy::ObjectStore& store, const BackupArguments& arguments) {
@@ -152,7 +178,7 @@ int RunOffsetRestore(Session& session, copy::ObjectStore& store, const BackupArg
   const auto report = copy::RestoreOffsets(store, *copy::NewFlotillaSink(session.client()), options, CopyDisplay(session).observer());
   if (!report.ok()) return report.error().reason() == "NOT_CONFIRMED" ? kExitUsage : FailCopy(session, report.error());
   PrintRestoreReport(session, *report, arguments.dry_run);
-  return report->unavailable.empty() ? kExitOk : kExitPartial;
+  return EndWithAccount(session, report->account, {.summary = "the restore is incomplete", .exit_code = kExitPartial});
 }
 
 int RunBackupRestore(Session& session, copy::ObjectStore& store, const BackupArguments& arguments) {
@@ -164,20 +190,30 @@ int RunBackupRestore(Session& session, copy::ObjectStore& store, const BackupArg
     session.Say("warning: --until '" + arguments.until + "' has no time zone and is read as UTC: " + TimeText(until_time_ms));
   }
   if (arguments.access) WarnIfAccessIsOpen(session, session.client());
-  const copy::RestoreOptions options{.backup_id = arguments.backup_id,
-                                     .topics = arguments.topics,
-                                     .until_time_ms = until_time_ms,
-                                     .new_name = arguments.new_name,
-                                     .offsets = !arguments.no_offsets,
-                                     .access = arguments.access,
-                                     .replication_factor = arguments.replicas.value_or(0),
-                                     .limits = arguments.limits(),
-                                     .dry_run = arguments.dry_run};
+  copy::RestoreOptions options{.backup_id = arguments.backup_id,
+                               .topics = arguments.topics,
+                               .until_time_ms = until_time_ms,
+                               .new_name = arguments.new_name,
+                               .offsets = !arguments.no_offsets,
+                               .access = arguments.access,
+                               .replication_factor = arguments.replicas.value_or(0),
+                               .limits = arguments.limits(),
+                               .dry_run = arguments.dry_run,
+                               .skips_damage = arguments.skip_damaged};
+  std::unique_ptr<OpenedTier> tier;
+  if (!arguments.tier.empty()) {
+    options.open_tier = [&](const std::string& cluster_id) -> client::Result<copy::TierSource*> {
+      const BackupPlace place{.place = arguments.tier,
+                              .s3_endpoint = arguments.tier.starts_with("s3://") ? arguments.place.s3_endpoint : ""};
+      FLOTILLA_ASSIGN_OR_RETURN_ERROR(tier, OpenedTier::Open(session, {.store = place, .cluster_id = cluster_id}, {.for_restore = true}));
+      return &tier->source();
+    };
+  }
   const client::Result<copy::RestoreReport> report =
       copy::RestoreBackup(store, *copy::NewFlotillaSink(session.client()), clock, options, CopyDisplay(session).observer());
   if (!report.ok()) return FailCopy(session, report.error());
   PrintRestoreReport(session, *report, arguments.dry_run);
-  return report->unavailable.empty() ? kExitOk : kExitPartial;
+  return EndWithAccount(session, report->account, {.summary = "the restore is incomplete", .exit_code = kExitPartial});
 }
 
 using BackupAction = int (*)(Session&, copy::ObjectStore&, const BackupArguments&);
@@ -242,10 +278,17 @@ void AddBackupRestoreCommand(Command parent, Session& session) {
       .Check([](const std::string& text) { return ParseTime(text, SystemClock().WallMillis()) ? "" : WrongTime(text); });
   command.AddOption("--as", arguments.new_name, "Restore one topic under this name; default: its name in the backup").ValueName("NAME");
   command.AddOption("-r,--replicas", arguments.replicas, "Replication factor: 1, 3 or 5; default: as in the backup");
+  command
+      .AddOption("--tier", arguments.tier,
+                 "The tier.location of the backup's cluster; adds the newer records of tiered topics; default: none")
+      .ValueName("PLACE")
+      .Excludes("--until");
+  command.AddFlag("--skip-damaged", arguments.skip_damaged, "Record missing and damaged blocks as holes, and restore all else");
   command.AddFlag("--no-offsets", arguments.no_offsets, "Do not restore the committed offsets of consumer groups, or queues");
   command
       .AddFlag("--only-offsets", arguments.only_offsets, "Restore no topic; overwrite committed offsets and queues in the existing topics")
       .Excludes("--no-offsets")
+      .Excludes("--tier")
       .Excludes("--until")
       .Excludes("--as")
       .Excludes("--access")

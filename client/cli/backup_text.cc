@@ -4,6 +4,7 @@
 #include <nlohmann/json.hpp>
 #include <ostream>
 
+#include "client/cli/account_text.h"
 #include "client/cli/table.h"
 #include "client/copy/holes.h"
 #include "client/text/text.h"
@@ -29,15 +30,6 @@ std::vector<std::string> BackupTopicNames(const copy::BackupSummary& summary) {
   return names;
 }
 
-BackupJson BackupHolesJson(const std::vector<copy::BackupHole>& holes) {
-  BackupJson list = BackupJson::array();
-  for (const auto& [topic, hole] : holes) {
-    list.push_back(
-        {{"topic", topic}, {"partition", hole.partition()}, {"first_offset", hole.first_offset()}, {"end_offset", hole.end_offset()}});
-  }
-  return list;
-}
-
 BackupJson UnavailablePartitionsJson(const std::vector<copy::UnavailablePartition>& unavailable) {
   BackupJson list = BackupJson::array();
   for (const auto& [topic, partition, end] : unavailable) list.push_back({{"topic", topic}, {"partition", partition}, {"end_offset", end}});
@@ -54,7 +46,7 @@ BackupJson BackupSummaryJson(const copy::BackupSummary& summary) {
           {"size_bytes", summary.size_bytes},
           {"added_bytes", summary.added_bytes},
           {"access", summary.has_access},
-          {"holes", BackupHolesJson(summary.holes)},
+          {"holes", HolesJson(summary.holes)},
           {"unavailable_partitions", UnavailablePartitionsJson(summary.unavailable)}};
 }
 
@@ -68,8 +60,8 @@ BackupJson BackupListJson(const std::vector<copy::BackupSummary>& backups, const
 }
 
 // On the standard output, so that --quiet does not hide them.
-void PrintBackupHoles(Session& session, const std::string& id, const std::vector<copy::BackupHole>& holes) {
-  for (const auto& [topic, hole] : holes)
+void PrintBackupHoles(Session& session, const std::string& id, const std::vector<copy::TopicHole>& holes) {
+  for (const auto& [topic, hole, place] : holes)
     session.out() << "hole in backup " << id << ": topic " << topic << ", " << copy::DescribeHole(hole) << "\n";
 }
 
@@ -97,7 +89,7 @@ BackupJson RestoreReportJson(const copy::RestoreReport& report, bool dry_run) {
   }
   return {{"backup_id", report.backup_id},
           {"topics", topics},
-          {"holes", BackupHolesJson(report.holes)},
+          {"holes", HolesJson(report.account.Holes())},
           {"unavailable_partitions", UnavailablePartitionsJson(report.unavailable)},
           {"groups", report.groups},
           {"queues", report.queues},
@@ -205,7 +197,7 @@ void PrintRestoreReport(Session& session, const copy::RestoreReport& report, boo
   if (!report.subjects_kept.empty())
     out << "existing users and roles that were not overwritten: " << JoinText(report.subjects_kept, ", ") << "\n";
   if (!report.certificate_rules.empty()) out << "added certificate rules: " << JoinText(report.certificate_rules, ", ") << "\n";
-  PrintBackupHoles(session, report.backup_id, report.holes);
+  PrintBackupHoles(session, report.backup_id, report.account.Holes());
   PrintUnavailablePartitions(session, report.backup_id, report.unavailable);
   for (const copy::RestoredTopic& topic : report.topics) {
     if (topic.already_restored) out << "topic " << topic.name << " was already restored\n";

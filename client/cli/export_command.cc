@@ -7,8 +7,10 @@
 #include <cerrno>
 #include <filesystem>
 #include <memory>
+#include <nlohmann/json.hpp>
 #include <system_error>
 
+#include "client/cli/account_text.h"
 #include "client/cli/commands.h"
 #include "client/cli/copy_options.h"
 #include "client/cli/exit_codes.h"
@@ -18,6 +20,7 @@
 #include "client/copy/clusters.h"
 #include "client/copy/export/export.h"
 #include "client/copy/export/parquet_writer.h"
+#include "client/copy/holes.h"
 #include "client/text/record_text.h"
 #include "client/text/text.h"
 
@@ -109,7 +112,8 @@ client::Result<copy::ExportOptions> ExportOptionsOf(Session& session, const Expo
 }
 
 // Returns the number of records. `file` is null for the standard output.
-client::Result<int64_t> WriteExport(Session& session, copy::Source& source, const ExportArguments& arguments, ExportFile* file) {
+client::Result<int64_t> WriteExport(Session& session, copy::Source& source, const ExportArguments& arguments, ExportFile* file,
+                                    copy::Account& account) {
   FLOTILLA_ASSIGN_OR_RETURN_ERROR(const copy::ExportOptions options, ExportOptionsOf(session, arguments));
   FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::vector<copy::SourceTopic> topics, source.ListTopics(arguments.topics));
   if (client::Error error = CheckTopicsFound(arguments.topics, topics); !error.ok()) return error;
@@ -122,7 +126,8 @@ client::Result<int64_t> WriteExport(Session& session, copy::Source& source, cons
     if (out) return client::Error();
     return file != nullptr ? file->error() : copy::BackupError(client::ErrorCode::kUnknown, "WRITE_FAILED", "the output was lost");
   };
-  client::Result<int64_t> records = copy::ExportRecords(source, topics, options, write, SystemClock(), CopyDisplay(session).observer());
+  client::Result<int64_t> records =
+      copy::ExportRecords(source, topics, options, write, SystemClock(), CopyDisplay(session).observer(), account);
   if (!records.ok()) return records;
   if (parquet) parquet->Finish();
   if (client::Error error = file != nullptr ? file->Finish() : client::Error(); !error.ok()) return error;
@@ -139,7 +144,7 @@ std::string ExportTargetProblem(const ExportArguments& arguments, const std::fil
   return misleads ? "names a format that export does not write; use .jsonl or .parquet, or --format" : "";
 }
 
-int ExportFrom(Session& session, copy::Source& source, const ExportArguments& arguments) {
+int ExportFrom(Session& session, copy::Source& source, const ExportArguments& arguments, copy::Account account, const std::string& reason) {
   std::optional<ExportFile> file;
   if (arguments.to != "-") {
     std::error_code ignored;
@@ -151,30 +156,31 @@ int ExportFrom(Session& session, copy::Source& source, const ExportArguments& ar
     else file.emplace(std::filesystem::canonical(arguments.to, ignored), static_cast<mode_t>(existing.permissions()));
     if (!file->error().ok()) return session.Fail(file->error());
   }
-  const client::Result<int64_t> records = WriteExport(session, source, arguments, file ? &*file : nullptr);
+  const client::Result<int64_t> records = WriteExport(session, source, arguments, file ? &*file : nullptr, account);
   if (!file && session.output_lost()) return kExitOk;  // Session::End reports it
   if (!records.ok()) return FailCopy(session, records.error());
-  if (file && session.json()) session.out() << "{\"records\":" << *records << "}\n";
+  const std::vector<copy::TopicHole> holes = account.Holes();
+  const nlohmann::ordered_json summary = {{"records", *records}, {"holes", HolesJson(holes)}};
+  if (file && session.json()) session.out() << summary.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) << '\n';
+  for (const copy::TopicHole& one : holes) {
+    if (!copy::IsLoss(one.hole) || one.hole.accepted()) session.Say("warning: topic " + one.topic + ", " + copy::DescribeHole(one.hole));
+  }
   if (!session.json()) session.Say("exported " + CountText(*records, "record") + (file ? " to " + arguments.to : ""));
-  return kExitOk;
+  return EndWithAccount(session, account, {.summary = "the export is incomplete", .exit_code = kExitPartial, .reason = reason});
 }
 
 int RunExport(Session& session, const ExportArguments& arguments) {
   if (arguments.from.store.place.empty()) {
     if (arguments.topics.empty()) return session.FailUsage("name the topics to export, or an object store with --from");
-    if (!arguments.from.cluster_id.empty() || !arguments.from.store.s3_endpoint.empty()) {
-      return session.FailUsage("--cluster-id and --s3-endpoint need --from");
+    if (!arguments.from.cluster_id.empty() || !arguments.from.store.s3_endpoint.empty() || arguments.from.max_epoch) {
+      return session.FailUsage("--cluster-id, --max-epoch and --s3-endpoint need --from");
     }
-    return ExportFrom(session, *copy::NewFlotillaSource(session.client()), arguments);
+    return ExportFrom(session, *copy::NewFlotillaSource(session.client()), arguments, {}, "COPY_INCOMPLETE");
   }
   const auto tier = OpenedTier::Open(session, arguments.from, {.for_restore = true});
   const auto catalog = tier.ok() ? (*tier)->source().Catalog() : tier.error();
   if (!catalog.ok()) return FailCopy(session, catalog.error());
-  const int code = ExportFrom(session, (*tier)->source(), arguments);
-  const client::Error damage = TierDamageError("the export may be incomplete", (*catalog)->Damage(arguments.topics));
-  if (code != kExitOk || damage.ok()) return code;
-  session.Fail(damage);
-  return kExitPartial;
+  return ExportFrom(session, (*tier)->source(), arguments, (*catalog)->NewAccount(arguments.topics), "OBJECT_DAMAGED");
 }
 
 }  // namespace
@@ -206,6 +212,7 @@ void AddExportCommand(Command app, Session& session) {
                  "Read tiered topics from their object store: a directory, or s3://BUCKET/PREFIX; default: read from the cluster")
       .ValueName("PLACE");
   AddTierPlaceOptions(command, arguments->from);
+  AddMaxEpochOption(command, arguments->from);
   command.OnParsed([&session, arguments] { session.action = [&session, arguments] { return RunExport(session, *arguments); }; });
 }
 

@@ -6,6 +6,7 @@
 #include <optional>
 #include <utility>
 
+#include "client/cli/account_text.h"
 #include "client/cli/backup_commands.h"
 #include "client/cli/commands.h"
 #include "client/cli/copy_options.h"
@@ -42,6 +43,7 @@ struct MirrorLine {
   std::vector<std::string> groups;
   bool access = false;
   bool until_end = false;
+  bool skip_holes = false;
   std::string rate;
   int32_t replicas = 0;
   std::string interval = "1s";
@@ -189,7 +191,9 @@ int MirrorUntilEnd(Session& session, const MirrorLine& line, copy::Mirror& runni
   }
   if (running.state().topics.empty()) session.Say("warning: the source has no topic to copy; check that --from and --to are not swapped");
   PrintCopies(session, running.state().topics);
-  if (!incomplete) return kExitOk;
+  if (!incomplete)
+    return EndWithAccount(session, copy::AccountOf(running.state().topics),
+                          {.summary = "the copies are incomplete", .exit_code = kExitUnhealthy});
   session.Fail(error);
   return kExitUnhealthy;
 }
@@ -205,7 +209,8 @@ int RunMirror(Session& session, const MirrorLine& line) {
                                          .groups = line.groups,
                                          .access = line.access,
                                          .replication_factor = line.replicas,
-                                         .bytes_per_second = static_cast<uint64_t>(ParseBytes(line.rate).value_or(0))});
+                                         .bytes_per_second = static_cast<uint64_t>(ParseBytes(line.rate).value_or(0)),
+                                         .skips_losses = line.skip_holes});
   bool access_checked = !line.access || WarnIfAccessIsOpen(session, clusters.sink().connection());
   if (line.until_end) return MirrorUntilEnd(session, line, running, metrics);
   do {
@@ -348,6 +353,8 @@ void AddMirrorRunOptions(Command command, MirrorLine& line) {
   AddMirrorPatterns(command, "--groups", line.groups, "Groups and queues whose offsets and state are copied; default: all");
   command.AddFlag("--access", line.access, "Also copy users with their hashed secrets, grants and quotas; needs admin at both clusters");
   command.AddFlag("--until-end", line.until_end, "Exit once everything that the source has now is copied");
+  command.AddFlag("--skip-holes", line.skip_holes,
+                  "Record and skip offsets that are missing, damaged or not representable, instead of waiting");
   command.AddOption("--rate", line.rate, "Bytes per second, such as 20MiB; default: no limit")
       .ValueName("SIZE")
       .Check([](const std::string& text) {

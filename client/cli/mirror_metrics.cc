@@ -9,11 +9,14 @@
 namespace flotilla::cli {
 namespace {
 
-constexpr std::array<std::pair<v1::CopyHoleKind, const char*>, 4> kMirrorHoleLabels = {
+constexpr std::array<std::pair<v1::CopyHoleKind, const char*>, 7> kMirrorHoleLabels = {
     {{v1::COPY_HOLE_KIND_TRIMMED, "trimmed"},
      {v1::COPY_HOLE_KIND_MISSED_TOMBSTONES, "missed_tombstones"},
      {v1::COPY_HOLE_KIND_RECREATED, "recreated"},
-     {v1::COPY_HOLE_KIND_DIVERGED, "diverged"}}};
+     {v1::COPY_HOLE_KIND_DIVERGED, "diverged"},
+     {v1::COPY_HOLE_KIND_MISSING, "missing"},
+     {v1::COPY_HOLE_KIND_DAMAGED, "damaged"},
+     {v1::COPY_HOLE_KIND_NOT_REPRESENTABLE, "not_representable"}}};
 
 double MirrorSeconds(int64_t ms) { return static_cast<double>(ms) / 1000; }
 

@@ -3,6 +3,7 @@
 #include <memory>
 #include <nlohmann/json.hpp>
 
+#include "client/cli/account_text.h"
 #include "client/cli/commands.h"
 #include "client/cli/copy_options.h"
 #include "client/cli/exit_codes.h"
@@ -10,8 +11,9 @@
 #include "client/cli/mirror_text.h"
 #include "client/cli/table.h"
 #include "client/cli/tier_place.h"
+#include "client/copy/flotilla/flotilla_calls.h"
 #include "client/copy/mirror/promote.h"
-#include "client/copy/patterns.h"
+#include "client/copy/mirror/status.h"
 #include "client/copy/tier/tier_verify.h"
 #include "client/text/text.h"
 #include "flotilla/v1/cluster.pb.h"
@@ -23,6 +25,7 @@ struct TierArguments {
   TierPlace place;
   std::vector<std::string> topics;
   int32_t replicas = 0;
+  bool with_cluster = false;
 };
 
 // Lists the store, and checks that it has the topics.
@@ -31,8 +34,9 @@ client::Result<std::shared_ptr<const copy::TierCatalog>> ReadTierCatalog(OpenedT
   FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto topics, tier.source().ListTopics(arguments.topics));
   const client::Error missing = CheckTopicsFound(arguments.topics, topics);
   if (missing.ok()) return catalog;
-  return catalog->unreadable.empty() ? missing.Prefixed("in the store, which `flotilla tier list` shows")
-                                     : TierDamageError("the store is damaged", catalog->unreadable);
+  if (catalog->unreadable.empty()) return missing.Prefixed("in the store, which `flotilla tier list` shows");
+  return client::Error(client::ErrorCode::kDataLoss, "OBJECT_DAMAGED", client::Retry::kNever,
+                       "the store is damaged: " + JoinText(catalog->unreadable, "; "));
 }
 
 nlohmann::ordered_json StoredLogJson(const std::string& topic, size_t partition, const copy::StoredLog& log) {
@@ -50,12 +54,19 @@ nlohmann::ordered_json StoredLogJson(const std::string& topic, size_t partition,
           {"unused_objects", unused}};
 }
 
-int ReportTierCatalog(Session& session, const copy::TierCatalog& catalog, const TierArguments& arguments,
-                      const std::vector<std::string>& damage) {
+void SayIfNotCurrent(Session& session, const std::string& name, const copy::StoredTopic& topic) {
+  const std::string shown = "topic " + Excerpt(name, name.size());
+  if (name != topic.description.name) session.Say(shown + " is an earlier topic named " + Excerpt(topic.description.name));
+  if (topic.deleted) session.Say(shown + " was deleted in its cluster, and is not purged yet");
+}
+
+int ReportTierCatalog(Session& session, const copy::TierCatalog& catalog, const TierArguments& arguments, const copy::Account& account) {
   nlohmann::ordered_json partitions = nlohmann::ordered_json::array();
   Table table({"TOPIC", "PARTITION", "START", "END", "OBJECTS", "SIZE", "UNUSED"});
-  for (const auto& [name, topic] : catalog.topics) {
-    for (size_t i = 0; i < topic.partitions.size() && copy::MatchesAny(arguments.topics, name); ++i) {
+  for (const std::string& name : catalog.Select(arguments.topics)) {
+    const copy::StoredTopic& topic = catalog.topics.at(name);
+    SayIfNotCurrent(session, name, topic);
+    for (size_t i = 0; i < topic.partitions.size(); ++i) {
       const copy::StoredLog& log = topic.partitions[i];
       partitions.push_back(StoredLogJson(name, i, log));
       table.Add({Excerpt(name, name.size()), std::to_string(i), std::to_string(log.start.value()), std::to_string(log.end.value()),
@@ -64,60 +75,97 @@ int ReportTierCatalog(Session& session, const copy::TierCatalog& catalog, const 
     }
   }
   if (session.json()) {
-    const nlohmann::ordered_json all = {{"cluster_id", catalog.cluster_id}, {"partitions", partitions}, {"damage", damage}};
+    const nlohmann::ordered_json all = {{"cluster_id", catalog.cluster_id},
+                                        {"partitions", partitions},
+                                        {"damage", account.Losses()},
+                                        {"holes", HolesJson(account.Holes())}};
     session.out() << all.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) << '\n';
   } else {
     session.Say("cluster " + Excerpt(catalog.cluster_id));
     table.Print(session.out());
   }
-  return damage.empty() ? kExitOk : session.Fail(TierDamageError("the store is damaged", damage));
+  return EndWithAccount(session, account, {.summary = "the store is incomplete", .exit_code = kExitFailed, .reason = "OBJECT_DAMAGED"});
 }
 
 int RunTierList(Session& session, const TierArguments& arguments) {
   const auto tier = OpenedTier::Open(session, arguments.place, {.for_restore = true});
   const auto catalog = tier.ok() ? ReadTierCatalog(**tier, arguments) : tier.error();
   if (!catalog.ok()) return FailCopy(session, catalog.error());
-  return ReportTierCatalog(session, **catalog, arguments, (*catalog)->Damage(arguments.topics));
+  return ReportTierCatalog(session, **catalog, arguments, (*catalog)->AccountOfListing(arguments.topics));
+}
+
+client::Result<std::vector<v1::PartitionDetails>> ListTieredPartitions(client::Client& cluster) {
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::vector<v1::Topic> topics, copy::ListMatchingTopics(cluster, {}));
+  std::vector<v1::PartitionDetails> all;
+  for (const v1::Topic& topic : topics) {
+    if (!topic.config().contains("tiering") || topic.config().at("tiering") == "off") continue;
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto partitions, copy::ListPartitionDetails(cluster, copy::KeyOf(topic)));
+    all.insert(all.end(), partitions.begin(), partitions.end());
+  }
+  return all;
 }
 
 int RunTierVerify(Session& session, const TierArguments& arguments) {
-  const auto tier = OpenedTier::Open(session, arguments.place, {.for_restore = true});
+  copy::TierVerifyOptions options{.topics = arguments.topics, .limits = {.wait = session.timeout(), .wait_option = "--timeout"}};
+  TierPlace place = arguments.place;
+  if (arguments.with_cluster) {
+    const client::Result<v1::GetServerInfoResponse> info = copy::ReadServerInfo(session.client());
+    const auto partitions = info.ok() ? ListTieredPartitions(session.client()) : info.error();
+    if (!partitions.ok()) return session.Fail(partitions.error());
+    place.cluster_id = info->cluster_id();
+    options.of_cluster = *partitions;
+  }
+  const auto tier = OpenedTier::Open(session, place, {.for_restore = true});
   const auto catalog = tier.ok() ? ReadTierCatalog(**tier, arguments) : tier.error();
   if (!catalog.ok()) return FailCopy(session, catalog.error());
-  const auto damage = copy::VerifyTier((*tier)->store(), **catalog, arguments.topics, CopyDisplay(session).observer());
-  if (!damage.ok()) return FailCopy(session, damage.error());
-  const int code = ReportTierCatalog(session, **catalog, arguments, *damage);
-  if (code == kExitOk && !session.json()) session.Say("all records are readable");
-  return code;
+  const auto account = copy::VerifyTier((*tier)->source(), (*tier)->store(), options, SystemClock(), CopyDisplay(session).observer());
+  if (!account.ok()) return FailCopy(session, account.error());
+  const int code = ReportTierCatalog(session, **catalog, arguments, *account);
+  if (code != kExitOk || session.json()) return code;
+  session.Say(arguments.with_cluster ? "all records that the cluster has uploaded are readable"
+                                     : "all records are readable; only --cluster finds out if the newest objects are missing");
+  return kExitOk;
+}
+
+// Whether `backup restore --tier` has restored all that the store has of the topic.
+bool IsRestoredWithBackup(const copy::Link& link, const copy::TopicPair& pair) {
+  const v1::CopyInfo& info = pair.sink->copy();
+  if (info.origin().kind() != v1::COPY_ORIGIN_KIND_BACKUP || info.origin().topic_id() != pair.source.key.id) return false;
+  const auto offsets = link.source.ListOffsets(pair.source);
+  return info.has_promotion() && offsets.ok() && info.promotion().end_offsets_size() >= std::ssize(*offsets) &&
+         copy::OffsetsBehind(copy::ToVector(info.promotion().end_offsets()), copy::HighWatermarks(*offsets)) == 0;
 }
 
 // Returns the names of the topics to restore.
-client::Result<std::vector<std::string>> CheckTierRestore(const copy::Link& link, const TierArguments& arguments) {
-  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const copy::TopicPairs listed, copy::ListTopicPairs(link, arguments.topics));
+client::Result<std::vector<std::string>> CheckTierRestore(const copy::Link& link, const std::vector<std::string>& selected) {
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const copy::TopicPairs listed, copy::ListTopicPairs(link, selected));
   std::vector<std::string> names;
   std::vector<std::string> conflicts;
   for (const copy::TopicPair& pair : listed.pairs) {
     const copy::TopicAction action = copy::DecideTopic(pair);
     const bool foreign = action == copy::TopicAction::kConflict || action == copy::TopicAction::kRecreated;
-    (foreign ? conflicts : names).push_back(pair.source.key.name);
+    if (foreign && IsRestoredWithBackup(link, pair)) link.host.log("topic " + pair.source.key.name + " was already restored");
+    else (foreign ? conflicts : names).push_back(pair.source.key.name);
   }
   if (conflicts.empty()) return names;
   return client::Error(
       client::ErrorCode::kAlreadyExists, "RESTORE_CONFLICT", client::Retry::kNever,
-      "nothing was restored, because these topics exist: " + JoinText(conflicts, ", ") + "; select others with --topics, or delete them");
+      "nothing was restored, because these topics exist: " + JoinText(conflicts, ", ") +
+          "; select others with --topics, or delete them; `flotilla backup restore --tier` combines a backup with the store");
 }
 
 client::Error CopyFromTier(Session& session, const copy::Link& link, const std::vector<std::string>& names, int32_t replicas) {
-  copy::Mirror mirror(link, {.topics = names, .replication_factor = replicas});
+  copy::Mirror mirror(link, {.topics = names, .replication_factor = replicas, .skips_losses = true});
   return mirror.CatchUp(session.timeout(), MirrorProgressBar(session));
 }
 
-void SayWhatRestoreLeftOff(Session& session, const copy::StoredTopic& topic) {
+void SayWhatRestoreLeftOff(Session& session, const std::string& topic_name, const copy::StoredTopic& topic) {
+  SayIfNotCurrent(session, topic_name, topic);
   for (const char* name : {"retention_ms", "retention_bytes"}) {
     const auto limit = topic.description.settings.find(name);
     if (limit == topic.description.settings.end() || limit->second == "-1") continue;
-    session.Say("retention is off, because it could delete restored records; turn it on with: flotilla topic alter " +
-                topic.description.name + " --set " + name + "=" + Excerpt(limit->second));
+    session.Say("retention is off, because it could delete restored records; turn it on with: flotilla topic alter " + topic_name +
+                " --set " + name + "=" + Excerpt(limit->second));
   }
 }
 
@@ -131,27 +179,25 @@ int RunTierRestore(Session& session, const TierArguments& arguments) {
   if (!catalog.ok()) return FailCopy(session, catalog.error());
   if ((*catalog)->cluster_id == *own_id) return session.FailUsage("these records are this cluster's own; restore into a new cluster");
   const SystemClock clock;
-  copy::MirrorHost host = MirrorHostOf(session, clock, /*timestamps=*/false);
-  // The mirror takes a lost object for a trim. The end of the restore reports it correctly.
-  host.log = [log = host.log](const std::string& line) {
-    if (!line.starts_with("hole ")) log(line);
-  };
+  const copy::MirrorHost host = MirrorHostOf(session, clock, /*timestamps=*/false);
   const copy::Link link{.source = (*tier)->source(), .source_site = nullptr, .sink_site = destination, .host = host};
-  const client::Result<std::vector<std::string>> names = CheckTierRestore(link, arguments);
+  const client::Result<std::vector<std::string>> names = CheckTierRestore(link, (*catalog)->Select(arguments.topics));
   if (!names.ok()) return session.Fail(names.error());
-  if (const client::Error error = CopyFromTier(session, link, *names, arguments.replicas); !error.ok()) return FailMirror(session, error);
-  const auto confirmed = [](const std::string&) { return client::Error(); };
-  const auto promoted = copy::PromoteWithoutSource(
-      destination, {.topics = *names, .groups = {}, .transactions = {}, .confirm = confirmed, .observe = {}}, host);
+  client::Result<std::vector<copy::CopyStatus>> promoted = std::vector<copy::CopyStatus>();
+  if (!names->empty()) {  // no names would select all topics
+    if (const client::Error error = CopyFromTier(session, link, *names, arguments.replicas); !error.ok()) return FailMirror(session, error);
+    const auto confirmed = [](const std::string&) { return client::Error(); };
+    promoted = copy::PromoteWithoutSource(destination,
+                                          {.topics = *names, .groups = {}, .transactions = {}, .confirm = confirmed, .observe = {}}, host);
+  }
   if (!promoted.ok()) return FailMirror(session, promoted.error());
   session.EndProgress();
-  const std::vector<std::string> lost = (*catalog)->Damage(arguments.topics);
-  if (lost.empty() || session.json()) PrintCopies(session, *promoted);
-  for (const std::string& name : *names) SayWhatRestoreLeftOff(session, (*catalog)->topics.at(name));
-  const client::Error damage = TierDamageError("all else is restored and writable, but the store has lost records", lost);
-  if (damage.ok()) return kExitOk;
-  session.Fail(damage);
-  return kExitPartial;
+  PrintCopies(session, *promoted);
+  for (const std::string& name : *names) SayWhatRestoreLeftOff(session, name, (*catalog)->topics.at(name));
+  return EndWithAccount(session, copy::AccountOf(*promoted, (*catalog)->NewAccount(arguments.topics)),
+                        {.summary = "all else is restored and writable, but the store has lost records",
+                         .exit_code = kExitPartial,
+                         .reason = "OBJECT_DAMAGED"});
 }
 
 // An empty store is more likely a lost mount than the right place.
@@ -208,8 +254,11 @@ TierArguments& BindTierCommand(Command command, Session& session, int (*run)(Ses
 void AddTierCommands(Command app, Session& session) {
   const Command parent = app.AddCommand("tier", "Check the object store of tiered topics, and restore from it").RequireSubcommand();
   BindTierCommand(parent.AddCommand("list", "Show the topics and offsets that the store has; needs no cluster"), session, RunTierList);
-  BindTierCommand(parent.AddCommand("verify", "Read all records, and name damaged and missing objects; needs no cluster"), session,
-                  RunTierVerify);
+  const Command verify = parent.AddCommand("verify", "Read all records, and name damaged and missing objects; needs no cluster");
+  verify
+      .AddFlag("--cluster", BindTierCommand(verify, session, RunTierVerify).with_cluster,
+               "Also check that the store has all that the running cluster has uploaded")
+      .Excludes("--cluster-id");
   const Command restore = parent.AddCommand("restore", "Rebuild the topics of a lost cluster with their offsets; can be resumed");
   restore.AddOption("-r,--replicas", BindTierCommand(restore, session, RunTierRestore).replicas,
                     "Replication factor: 1, 3 or 5; default: the cluster's default");

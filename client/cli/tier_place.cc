@@ -7,11 +7,6 @@
 #include "client/text/text.h"
 
 namespace flotilla::cli {
-namespace {
-
-constexpr size_t kTierDamageShownMax = 20;
-
-}  // namespace
 
 bool NamesStore(const std::string& from) {
   return from.starts_with("s3://") || from.starts_with('/') || from.starts_with("./") || from.starts_with("../");
@@ -24,12 +19,18 @@ void AddTierPlaceOptions(Command command, TierPlace& place) {
       .ValueName("ID");
 }
 
+void AddMaxEpochOption(Command command, TierPlace& place) {
+  command.AddOption("--max-epoch", place.max_epoch,
+                    "Ignore objects of later leader epochs, to read records that a rollback has replaced; default: none");
+}
+
 client::Result<std::unique_ptr<OpenedTier>> OpenedTier::Open(const Session& session, const TierPlace& place,
                                                              copy::TierSourceOptions options) {
   options.cluster.cluster_id = LowerCase(TrimSpace(place.cluster_id));
   if (options.cluster.cluster_id.find_first_not_of("0123456789abcdef-") != std::string::npos) {
     return copy::InvalidBackupArgument("--cluster-id '" + Excerpt(place.cluster_id) + "' is not an id; it names a top folder of the store");
   }
+  if (place.max_epoch) options.cluster.term_max = Term{*place.max_epoch};
   auto opened = std::make_unique<OpenedTier>();
   FLOTILLA_ASSIGN_OR_RETURN_ERROR(opened->store_, OpenBackupPlace(place.store, session, opened->clock_));
   opened->source_ = std::make_unique<copy::TierSource>(opened->store(), opened->clock_, options);
@@ -44,14 +45,6 @@ client::Error CheckTopicsFound(const std::vector<std::string>& patterns, const s
   if (pattern.empty() && !names.empty()) return {};
   return copy::BackupError(client::ErrorCode::kNotFound, client::reasons::kTopicNotFound,
                            pattern.empty() ? "there is no topic" : "no topic matches '" + Excerpt(pattern) + "'");
-}
-
-client::Error TierDamageError(const std::string& summary, const std::vector<std::string>& damage) {
-  if (damage.empty()) return {};
-  std::string message = summary + ":";
-  for (size_t i = 0; i < std::min(damage.size(), kTierDamageShownMax); ++i) message += "\n  " + damage[i];
-  if (damage.size() > kTierDamageShownMax) message += "\n  and " + std::to_string(damage.size() - kTierDamageShownMax) + " more";
-  return copy::BackupError(client::ErrorCode::kDataLoss, "OBJECT_DAMAGED", message);
 }
 
 }  // namespace flotilla::cli

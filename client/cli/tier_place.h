@@ -2,6 +2,7 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -15,12 +16,14 @@ namespace flotilla::cli {
 struct TierPlace {
   BackupPlace store;
   std::string cluster_id = {};
+  std::optional<uint64_t> max_epoch = {};
 };
 
 // Whether a value of --from is s3://... or a directory, and not a cluster.
 bool NamesStore(const std::string& from);
 // --s3-endpoint and --cluster-id.
 void AddTierPlaceOptions(Command command, TierPlace& place);
+void AddMaxEpochOption(Command command, TierPlace& place);
 
 class OpenedTier {
  public:
@@ -38,7 +41,5 @@ class OpenedTier {
 
 // TOPIC_NOT_FOUND unless each pattern matches one of the topics, and there is one.
 client::Error CheckTopicsFound(const std::vector<std::string>& patterns, const std::vector<copy::SourceTopic>& topics);
-// OBJECT_DAMAGED with the first lines of `damage`, after `summary`. OK if there is none.
-client::Error TierDamageError(const std::string& summary, const std::vector<std::string>& damage);
 
 }  // namespace flotilla::cli

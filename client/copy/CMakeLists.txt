@@ -23,7 +23,7 @@ target_link_libraries(flotilla_copy_formats PUBLIC flotilla_messages)
 target_compile_options(flotilla_copy_formats PRIVATE -w -g0)
 flotilla_light(flotilla_copy_formats)
 
-set(engine_sources chunk.cc commit_markers.cc engine.cc holes.cc patterns.cc queue_state.cc record_digests.cc)
+set(engine_sources account.cc chunk.cc commit_markers.cc engine.cc holes.cc patterns.cc queue_state.cc record_digests.cc)
 
 # The clusters that the engine reads and writes.
 set(flotilla_sources copy_requests.cc flotilla_calls.cc flotilla_queues.cc flotilla_reader.cc flotilla_sink.cc flotilla_source.cc
@@ -36,7 +36,7 @@ set(mirror_sources mirror/compare.cc mirror/decisions.cc mirror/hidden_consumers
     mirror/offset_sync.cc mirror/promote.cc mirror/queue_sync.cc mirror/resolve.cc mirror/site.cc mirror/status.cc mirror/topic_copier.cc)
 
 # backup/
-set(backup_sources backup_plan.cc backup_reader.cc backup_writer.cc catalog.cc create.cc format.cc job_runner.cc
+set(backup_sources backup_plan.cc backup_reader.cc backup_writer.cc catalog.cc checkpoints.cc create.cc format.cc job_runner.cc
                    object_store.cc prune.cc restore.cc restore_choice.cc restore_offsets.cc store_lock.cc verify.cc)
 list(TRANSFORM backup_sources PREPEND backup/)
 

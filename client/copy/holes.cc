@@ -52,6 +52,38 @@ std::string HoleOffsetsWere(const v1::CopyHole& hole) {
 
 }  // namespace
 
+v1::CopyHole MakeHole(v1::CopyHoleKind kind, int32_t partition, int64_t first_offset, int64_t end_offset, int64_t time_ms) {
+  v1::CopyHole hole;
+  hole.set_kind(kind);
+  hole.set_partition(partition);
+  hole.set_first_offset(first_offset);
+  hole.set_end_offset(end_offset);
+  hole.set_offset_count(end_offset - first_offset);
+  hole.set_time_ms(time_ms);
+  return hole;
+}
+
+bool IsLoss(const v1::CopyHole& hole) {
+  return hole.kind() == v1::COPY_HOLE_KIND_MISSING || hole.kind() == v1::COPY_HOLE_KIND_DAMAGED ||
+         hole.kind() == v1::COPY_HOLE_KIND_NOT_REPRESENTABLE || hole.kind() == v1::COPY_HOLE_KIND_OPEN_TRANSACTION;
+}
+
+bool InheritHoles(const std::vector<v1::CopyHole>& of_source, v1::CopyInfo* info) {
+  bool changed = false;
+  for (const v1::CopyHole& hole : of_source) {
+    // An accepted hole of tombstones would also accept those that this copy misses.
+    const bool travels = IsSkippable(hole) || hole.kind() == v1::COPY_HOLE_KIND_NOT_COPIED ||
+                         (hole.kind() == v1::COPY_HOLE_KIND_MISSED_TOMBSTONES && !hole.accepted());
+    // A merged hole has the time of its latest part.
+    const auto has_it = [&hole](const v1::CopyHole& listed) {
+      return listed.kind() == hole.kind() && listed.first_offset() == listed.end_offset() && listed.time_ms() >= hole.time_ms() &&
+             (listed.partition() < 0 || listed.partition() == hole.partition());
+    };
+    if (travels && std::ranges::none_of(info->holes(), has_it)) changed |= AddHole(hole, info);
+  }
+  return changed;
+}
+
 bool AddHole(const v1::CopyHole& hole, v1::CopyInfo* info) {
   for (const v1::CopyHole& listed : info->holes()) {
     if (HoleCovers(listed, hole)) return false;
@@ -77,6 +109,11 @@ std::string DescribeHole(const v1::CopyHole& hole) {
     case v1::COPY_HOLE_KIND_DIVERGED:
       return where + (has_range ? HoleOffsetsWere(hole) : "records were") + " copied and then lost at the source, which reuses offsets";
     case v1::COPY_HOLE_KIND_NOT_COPIED: return where + HoleOffsetsWere(hole) + " not copied before the promotion";
+    case v1::COPY_HOLE_KIND_MISSING: return where + HoleOffsetsWere(hole) + " in no file";
+    case v1::COPY_HOLE_KIND_DAMAGED: return where + HoleOffsetsWere(hole) + " in a damaged file";
+    case v1::COPY_HOLE_KIND_NOT_REPRESENTABLE:
+      return where + HoleOffsetsWere(hole) + " not representable: a record has at most 1,000 headers, named in UTF-8 without NUL";
+    case v1::COPY_HOLE_KIND_OPEN_TRANSACTION: return where + HoleOffsetsWere(hole) + " behind an open transaction";
     default: return where + "a hole of a kind that this version does not know (" + std::to_string(hole.kind()) + ")";
   }
 }

@@ -5,6 +5,7 @@
 #include <string>
 #include <utility>
 
+#include "client/copy/holes.h"
 #include "client/cpp/wire_walk.h"
 #include "storage/base/crc32c.h"
 
@@ -34,9 +35,10 @@ Result<bool> OnDigestEvent(const ReadEvent& event, const OffsetRange& range, Ran
   if (Error error = event.chunk ? AddToDigest(*event.chunk, range.end_offset, digest) : Error(); !error.ok()) return error;
   if (!event.error.ok() && !event.retrying) return event.error;
   if (!event.hole) return digest->end_offset == range.end_offset || digest->records.size() >= kDigestRecordsMax;
-  if (event.hole->kind() != v1::COPY_HOLE_KIND_TRIMMED) {
+  if (!IsSkippable(*event.hole)) {
     return Error(client::ErrorCode::kAborted, "OFFSET_OUT_OF_RANGE", client::Retry::kNever, "its log was truncated during the read");
   }
+  if (digest->end_offset > digest->first_offset) return true;  // the next range starts with the hole
   const int64_t log_start = std::min(event.hole->end_offset(), range.end_offset);
   *digest = {.first_offset = log_start, .end_offset = log_start};
   return true;

@@ -101,6 +101,9 @@ class Source {
   // Visits the persistent keys of the key-value store, outside kMirrorRoot. Stops at the first error of `visit`.
   virtual Error VisitKeys(const std::function<Error(const v1::KeyValue&)>& visit) = 0;
 
+  // The file or folder in which the reader has found this hole. Empty: the source has no files.
+  virtual std::string PlaceOf(const TopicKey& /*topic*/, const v1::CopyHole& /*hole*/) const { return {}; }
+
   // The source outlives it.
   virtual std::unique_ptr<Reader> NewReader() = 0;
 };

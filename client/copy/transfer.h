@@ -43,7 +43,7 @@ struct ReadEvent {
   std::optional<Chunk> chunk = {};
   // The source's high watermark, if it is known.
   std::optional<int64_t> source_end_offset = {};
-  // Ends the cursor: TRIMMED with the missing range, MISSED_TOMBSTONES, or DIVERGED if the offset is beyond the source's end.
+  // Ends the cursor: TRIMMED or a loss (holes.h) with its range, MISSED_TOMBSTONES, or DIVERGED if the offset is beyond the source's end.
   std::optional<v1::CopyHole> hole = {};
   Error error = {};
   bool retrying = false;  // else an error ends the cursor

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <map>
 
+#include "server/metadata/tiered_topics.h"
 #include "server/metadata/topic_modes.h"
 #include "server/metadata/topic_rules.h"
 
@@ -128,7 +129,11 @@ std::vector<PartitionAction> PlanChange(const Image& before, const Image& after,
     const bool shelved = topic.before->shelved.has_value() != topic.after->shelved.has_value();
     const bool mode = ModeStateOf(*topic.before).epoch != ModeStateOf(*topic.after).epoch;
     const bool settings = topic.before->config_version != topic.after->config_version;
-    if (shelved || mode || settings) PlanSettings(*topic.before, *topic.after, self, &plan);
+    // The leaders of a tiered topic store these in its description.
+    const bool described = IsTiered(*topic.after) &&
+                           (topic.before->partitions.size() != topic.after->partitions.size() || topic.before->name != topic.after->name ||
+                            ModeStateOf(*topic.before).version != ModeStateOf(*topic.after).version);
+    if (shelved || mode || settings || described) PlanSettings(*topic.before, *topic.after, self, &plan);
   }
   return std::move(plan).InOrder();
 }

@@ -24,6 +24,8 @@ struct TieringConfig {
   int64_t local_retention_bytes = -1;
   int64_t upload_interval_ms = 0;
   tier::TopicDescription topic = {};
+  bool stores_description = false;
+  std::string holes = {};  // as in tier::StoredDescription
 };
 
 // Of the topic; may change while the partition runs. Only the leader looks at it, so replicas may learn of a

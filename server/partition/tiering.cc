@@ -25,6 +25,7 @@ void Tiering::OnTick() {
   const bool upload_due = UploadDue();
   const bool deletion_due = DeletionDue();
   if (!idle() || !MayUseStore()) return;
+  if (Begin(Task::kDescribe, DescriptionDue())) return Describe();
   if (Begin(Task::kEvict, EvictionDue())) return Evict();
   if (Begin(Task::kDelete, deletion_due)) return Delete();
   if (Begin(Task::kUpload, upload_due)) return Upload();
@@ -41,7 +42,7 @@ Status Tiering::problem() const {
   if (damaged && damaged->offset >= context_.machine.log_start()) return damaged->status;
   Status all;
   for (const Attempts& task : leading_.attempts) {
-    if (task.problem.ok()) continue;
+    if (task.problem.ok() || all.message() == task.problem.message()) continue;
     all = all.ok() ? task.problem : Status(all.reason(), std::string(all.message()) + "; " + std::string(task.problem.message()));
   }
   return all;
@@ -86,6 +87,38 @@ void Tiering::OnProposal(uint64_t /*token*/, const Status& status, const storage
   if (status.ok()) return;
   leading_.uploaded_bytes.reset();
   for (Attempts& task : leading_.attempts) task.retry_at = now() + kTieringRetryAfter;
+}
+
+// --- Descriptions
+
+bool Tiering::DescriptionDue() const {
+  const TieringConfig& config = *context_.config.tiering;
+  const std::optional<tier::StoredDescription>& stored = leading_.described;
+  if (!config.stores_description) return false;
+  if (!stored || stored->topic != config.topic || stored->deleted != context_.config.shelved || stored->holes != config.holes) return true;
+  // Retention moves the log start offset all the time, so it may be as late as the records.
+  const int64_t age_ms = (now() - leading_.described_at) / std::chrono::milliseconds(1);
+  return stored->log_start != context_.machine.log_start() && age_ms >= config.upload_interval_ms;
+}
+
+void Tiering::Describe() {
+  const TieringConfig& config = *context_.config.tiering;
+  const tier::StoredDescription description{
+      .topic = config.topic, .deleted = context_.config.shelved, .holes = config.holes, .log_start = context_.machine.log_start()};
+  leading_.described.reset();  // a request that fails may still store its object
+  context_.around.remote->Maintain(
+      [objects = *context_.Objects(), name = tier::DescriptionName(leading_.term, ++leading_.descriptions),
+       description]() -> Result<tier::StoredDescription> {
+        FLOTILLA_RETURN_IF_ERROR(objects.Describe(name, description));
+        return description;
+      },
+      WhileAlive(alive_, std::bind_front(&Tiering::OnDescribed, this)));
+}
+
+void Tiering::OnDescribed(const Result<tier::StoredDescription>& stored) {
+  if (!End(stored.status())) return;
+  leading_.described = *stored;
+  leading_.described_at = now();
 }
 
 // --- Uploads

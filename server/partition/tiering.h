@@ -31,7 +31,7 @@ class Tiering final : private raft::ProposalSink {
 
  private:
   // In the order of their priority.
-  enum class Task : uint8_t { kEvict, kDelete, kUpload };
+  enum class Task : uint8_t { kDescribe, kEvict, kDelete, kUpload };
   struct Attempts {
     Status problem;
     MonotonicTime retry_at = MonotonicTime::min();
@@ -39,7 +39,7 @@ class Tiering final : private raft::ProposalSink {
   // What a leader knows during one term.
   struct Leading {
     Term term;
-    std::array<Attempts, 3> attempts = {};
+    std::array<Attempts, 4> attempts = {};
     // PartitionMachine::applied_bytes() at the uploaded end. Nothing: unknown, because there is a backlog.
     std::optional<uint64_t> uploaded_bytes = {};
     std::optional<MonotonicTime> waiting_since = {};
@@ -49,6 +49,9 @@ class Tiering final : private raft::ProposalSink {
     Offset deleted_before = {};
     Offset delete_before = {};  // the log start offset of a delay before `delete_at`
     MonotonicTime delete_at = {};
+    std::optional<tier::StoredDescription> described = {};  // the last that is known to be stored
+    MonotonicTime described_at = {};
+    uint64_t descriptions = 0;
   };
   // The partition when an upload began.
   struct UploadStart {
@@ -67,6 +70,10 @@ class Tiering final : private raft::ProposalSink {
   bool End(const Status& status);
   void Propose(Bytes payload);
   void OnProposal(uint64_t token, const Status& status, const storage::EntryHeader& header) override;
+
+  bool DescriptionDue() const;
+  void Describe();
+  void OnDescribed(const Result<tier::StoredDescription>& stored);
 
   Offset UploadFrom() const;
   Offset UploadEnd() const;

@@ -8,6 +8,7 @@ namespace flotilla::tier {
 namespace {
 
 constexpr std::string_view kObjectMagic = "flottie1";
+constexpr std::string_view kDescriptionMagic = "flottop1";
 
 Status Malformed(const std::string& what) { return Status(Reason::kCorruptMessage, what); }
 
@@ -275,6 +276,27 @@ void HideAborted(std::span<const OffsetRange> aborted, std::span<storage::Entry>
     const auto range = std::ranges::partition_point(aborted, [offset](const OffsetRange& one) { return one.end <= offset; });
     if (range != aborted.end() && range->first <= offset) entry.header.kind = storage::EntryKind::kGap;
   }
+}
+
+Bytes EncodeDescription(const StoredDescription& description) {
+  std::string out(kDescriptionMagic);
+  AppendTopic(description.topic, &out);
+  AppendLittle<uint8_t>(description.deleted ? 1 : 0, &out);
+  AppendSized(description.holes, &out);
+  AppendLittle<uint64_t>(description.log_start.value(), &out);
+  AppendLittle<uint32_t>(crc32c::Value(out), &out);
+  return Bytes(std::move(out));
+}
+
+Result<StoredDescription> DecodeDescription(std::string_view bytes) {
+  if (!bytes.starts_with(kDescriptionMagic)) return Malformed("it has an unknown format");
+  ByteReader in(bytes.substr(kDescriptionMagic.size()));
+  StoredDescription description{
+      .topic = TakeTopic(&in), .deleted = in.Little<uint8_t>() != 0, .holes = std::string(in.TakeSized()), .log_start = TakeOffset(&in)};
+  const auto checksum = in.Little<uint32_t>();
+  if (!in.ok() || !in.AtEnd() || checksum != crc32c::Value(bytes.substr(0, bytes.size() - sizeof checksum)))
+    return Malformed("it is damaged");
+  return description;
 }
 
 }  // namespace flotilla::tier

@@ -72,8 +72,19 @@ struct TopicDescription {
   uint32_t replication_factor = 0;
   int64_t created_at_ms = 0;
   uint64_t config_version = 0;
-  std::map<std::string, std::string> settings = {};  // the topic's own
+  std::map<std::string, std::string> settings = {};  // the topic's own, and its retention
+  bool operator==(const TopicDescription&) const = default;
 };
+
+// What a partition's leader stores whenever it changes, also without new records.
+struct StoredDescription {
+  TopicDescription topic;
+  bool deleted = false;    // and not purged yet
+  std::string holes = {};  // a serialized flotilla.v1.CopyInfo with only those
+  Offset log_start = {};
+};
+Bytes EncodeDescription(const StoredDescription& description);
+Result<StoredDescription> DecodeDescription(std::string_view bytes);
 
 struct Footer {
   ObjectId object;

@@ -47,4 +47,14 @@ std::optional<Offset> ParseStartFileName(std::string_view file) {
   return StartFileName(log_start) == file ? std::optional(log_start) : std::nullopt;
 }
 
+std::string DescriptionName(Term term, uint64_t number) {
+  return std::string(kDescriptionFolder) + NameDigits(term.value()) + "-" + NameDigits(number);
+}
+
+std::optional<Term> ParseDescriptionName(std::string_view name) {
+  const std::string_view file = name.substr(std::min(name.size(), kDescriptionFolder.size()));
+  const Term term{NumberInName(file, 0)};
+  return DescriptionName(term, NumberInName(file, 1)) == name ? std::optional(term) : std::nullopt;
+}
+
 }  // namespace flotilla::tier

@@ -3,6 +3,7 @@
 //   CLUSTER_ID/marker                                              which cluster owns the folder
 //   CLUSTER_ID/TOPIC_ID/PARTITION/FIRST-END-TERM-RANDOM.log        an object
 //   CLUSTER_ID/TOPIC_ID/PARTITION/OFFSET.start                     empty; objects that end at or before OFFSET were deleted on purpose
+//   CLUSTER_ID/TOPIC_ID/PARTITION/topic/TERM-NUMBER                a description of the topic; the last by name is current
 #pragma once
 
 #include <cstdint>
@@ -35,5 +36,10 @@ std::string FileName(const ObjectId& object);
 std::optional<ObjectId> ParseFileName(std::string_view file);
 std::string StartFileName(Offset log_start);
 std::optional<Offset> ParseStartFileName(std::string_view file);
+
+// Below a PartitionFolder. A leader numbers the descriptions of its term.
+inline constexpr std::string_view kDescriptionFolder = "topic/";
+std::string DescriptionName(Term term, uint64_t number);
+std::optional<Term> ParseDescriptionName(std::string_view name);
 
 }  // namespace flotilla::tier

@@ -120,6 +120,15 @@ Result<std::vector<References>> PartitionObjects::PathTo(const References& refer
   }
 }
 
+Status PartitionObjects::Describe(const std::string& name, const StoredDescription& description) const {
+  FLOTILLA_RETURN_IF_ERROR(store_->Put(folder_ + name, EncodeDescription(description)));
+  FLOTILLA_ASSIGN_OR_RETURN(const auto listed, store_->List(folder_ + std::string(kDescriptionFolder), kDeletionsMax));
+  for (const objects::ObjectInfo& info : listed) {
+    if (info.name < folder_ + name) FLOTILLA_RETURN_IF_ERROR(store_->Delete(info.name));
+  }
+  return {};
+}
+
 Result<bool> PartitionObjects::DeleteBefore(Offset log_start, Term term) const {
   FLOTILLA_ASSIGN_OR_RETURN(const std::vector<objects::ObjectInfo> listed, store_->List(folder_, kDeletionsMax));
   std::vector<std::string> expired;

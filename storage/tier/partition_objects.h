@@ -22,6 +22,8 @@ class PartitionObjects {
 
   // Succeeds only if the footer can be read back.
   Status Upload(const BuiltObject& object) const;
+  // Stores it under `name`, which is a DescriptionName, and then deletes the earlier descriptions.
+  Status Describe(const std::string& name, const StoredDescription& description) const;
   // Has a group for each level below that of `reference`.
   Result<Footer> ReadFooter(const Reference& reference) const;
   // For an object from a listing.

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "client/copy/holes.h"
 #include "storage/base/text.h"
 
 namespace flotilla::copy {
@@ -69,7 +70,8 @@ backup::v1::Topic StartTopicBackup(const backup::v1::Topic* base, const LiveTopi
     if (base == nullptr || live.topic.skipped_partitions.contains(index)) continue;
     const backup::v1::Partition& before =
         index < base->partitions_size() ? base->partitions(index) : backup::v1::Partition::default_instance();
-    if (before.end_offset() < log_start) *topic.add_holes() = TrimmedBackupHole(index, before.end_offset(), log_start, now_ms);
+    if (before.end_offset() < log_start)
+      *topic.add_holes() = MakeHole(v1::COPY_HOLE_KIND_TRIMMED, index, before.end_offset(), log_start, now_ms);
     // No earlier record stays, so a tombstone that was trimmed or removed revives no key.
     if (before.end_offset() <= log_start) continue;
     partition->set_start_offset(std::max(log_start, before.start_offset()));
@@ -95,17 +97,6 @@ void KeepBackupPartition(const backup::v1::Topic& base, int32_t index, uint32_t 
   for (const v1::CopyHole& hole : base.holes()) {
     if (is_in_partition(hole)) *holes.Add() = hole;
   }
-}
-
-v1::CopyHole TrimmedBackupHole(int32_t partition, int64_t first_offset, int64_t end_offset, int64_t now_ms) {
-  v1::CopyHole hole;
-  hole.set_kind(v1::COPY_HOLE_KIND_TRIMMED);
-  hole.set_partition(partition);
-  hole.set_first_offset(first_offset);
-  hole.set_end_offset(end_offset);
-  hole.set_offset_count(end_offset - first_offset);
-  hole.set_time_ms(now_ms);
-  return hole;
 }
 
 void DropUnusedBlocks(Manifest* manifest) {

@@ -29,8 +29,6 @@ backup::v1::Topic StartTopicBackup(const backup::v1::Topic* base, const LiveTopi
 // Replaces a partition of `topic`, and its holes, with those of `base`, whose files are in the new manifest from `first_file` on.
 void KeepBackupPartition(const backup::v1::Topic& base, int32_t index, uint32_t first_file, backup::v1::Topic* topic);
 
-v1::CopyHole TrimmedBackupHole(int32_t partition, int64_t first_offset, int64_t end_offset, int64_t now_ms);
-
 // Removes the blocks below each partition's start offset and the files without a block, and sorts the files by age.
 void DropUnusedBlocks(Manifest* manifest);
 

@@ -9,6 +9,7 @@
 
 #include "client/copy/backup/catalog.h"
 #include "client/copy/backup/errors.h"
+#include "client/copy/holes.h"
 
 namespace flotilla::copy {
 namespace {
@@ -16,7 +17,8 @@ namespace {
 // Partitions share files. The cursor whose next block is in the earliest file goes first, so each file is downloaded once.
 class BackupReader final : public Reader {
  public:
-  BackupReader(ObjectStore& store, const Manifest& manifest) : blocks_(store, manifest) {
+  BackupReader(ObjectStore& store, const Manifest& manifest, bool damage_is_hole)
+      : blocks_(store, manifest), damage_is_hole_(damage_is_hole) {
     for (const backup::v1::Topic& topic : manifest.topics()) topics_[topic.name()] = &topic;
   }
 
@@ -43,7 +45,13 @@ class BackupReader final : public Reader {
       const Position at = positions_.at(cursor);
       Close(cursor);
       Result<Chunk> chunk = blocks_.ReadRecords(*at.block);
-      if (chunk.ok()) chunk = SliceChunk(std::move(*chunk), at.offset, std::min(at.block->end_offset(), at.partition->end_offset()));
+      const int64_t end = std::min(at.block->end_offset(), at.partition->end_offset());
+      if (chunk.ok()) chunk = SliceChunk(std::move(*chunk), at.offset, end);
+      if (damage_is_hole_ && IsBackupDamage(chunk.error())) {
+        const auto kind = blocks_.Load(at.block->file()).ok() ? v1::COPY_HOLE_KIND_DAMAGED : v1::COPY_HOLE_KIND_MISSING;
+        events_.push_back({.cursor = cursor, .hole = MakeHole(kind, /*partition=*/-1, at.offset, end)});
+        break;
+      }
       if (!chunk.ok()) {
         events_.push_back({.cursor = cursor, .error = chunk.error()});
         break;
@@ -72,6 +80,7 @@ class BackupReader final : public Reader {
   }
 
   BlockReader blocks_;
+  const bool damage_is_hole_;
   std::map<std::string, const backup::v1::Topic*> topics_;
   std::map<CursorId, Position> positions_;
   std::set<std::pair<uint32_t, CursorId>> order_;  // by the file of the next block
@@ -109,8 +118,8 @@ Error BlockReader::Load(uint32_t file) {
   return {};
 }
 
-std::unique_ptr<Reader> NewBackupReader(ObjectStore& store, const Manifest& manifest) {
-  return std::make_unique<BackupReader>(store, manifest);
+std::unique_ptr<Reader> NewBackupReader(ObjectStore& store, const Manifest& manifest, bool damage_is_hole) {
+  return std::make_unique<BackupReader>(store, manifest, damage_is_hole);
 }
 
 Error TruncateBackupAt(ObjectStore& store, int64_t time_ms, Manifest* manifest) {

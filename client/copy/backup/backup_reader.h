@@ -19,10 +19,10 @@ class BlockReader {
 
   Error Read(const BlockRef& block, google::protobuf::MessageLite* message);
   Result<Chunk> ReadRecords(const BlockRef& block);
-
- private:
+  // Fails if the file is missing. It verifies nothing.
   Error Load(uint32_t file);
 
+ private:
   ObjectStore& store_;
   const Manifest& manifest_;
   std::optional<uint32_t> loaded_;
@@ -31,7 +31,8 @@ class BlockReader {
 };
 
 // Reads each partition up to its end offset in `manifest`. Topics are found by name. Both arguments outlive the result.
-std::unique_ptr<Reader> NewBackupReader(ObjectStore& store, const Manifest& manifest);
+// A missing or damaged block is an error, or with `damage_is_hole` a hole.
+std::unique_ptr<Reader> NewBackupReader(ObjectStore& store, const Manifest& manifest, bool damage_is_hole = false);
 
 // Ends each partition before its first batch with an append time after `time_ms`, and removes the blocks after it.
 Error TruncateBackupAt(ObjectStore& store, int64_t time_ms, Manifest* manifest);

@@ -52,6 +52,12 @@ BackupSummary SummarizeBackup(const Manifest& manifest) {
   return summary;
 }
 
+Account AccountOf(const std::vector<TopicHole>& holes, const std::vector<UnavailablePartition>& unavailable, Account account) {
+  for (const TopicHole& one : holes) account.AddHole(one.topic, one.hole);
+  for (const UnavailablePartition& one : unavailable) account.AddLoss(DescribeUnavailable(one));
+  return account;
+}
+
 Result<BackupCatalog> ReadBackupCatalog(ObjectStore& store) {
   FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::vector<ObjectInfo> objects, store.List(kManifestFolder));
   BackupCatalog catalog;

@@ -6,15 +6,11 @@
 #include <string>
 #include <vector>
 
+#include "client/copy/account.h"
 #include "client/copy/backup/format.h"
 #include "client/copy/backup/object_store.h"
 
 namespace flotilla::copy {
-
-struct BackupHole {
-  std::string topic;
-  v1::CopyHole hole;
-};
 
 inline constexpr char kCoordinatorsTopic[] = "system/coordinators";
 
@@ -39,10 +35,12 @@ struct BackupSummary {
   uint64_t size_bytes = 0;   // of the data files that it needs
   uint64_t added_bytes = 0;  // of those that it wrote
   bool has_access = false;
-  std::vector<BackupHole> holes = {};
+  std::vector<TopicHole> holes = {};
   std::vector<UnavailablePartition> unavailable = {};  // with any, the backup is incomplete
 };
 BackupSummary SummarizeBackup(const Manifest& manifest);
+// `account` with these holes and partitions.
+Account AccountOf(const std::vector<TopicHole>& holes, const std::vector<UnavailablePartition>& unavailable, Account account = {});
 
 struct DamagedManifest {
   std::string id;

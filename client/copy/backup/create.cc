@@ -10,9 +10,11 @@
 #include "client/copy/backup/backup_plan.h"
 #include "client/copy/backup/backup_reader.h"
 #include "client/copy/backup/backup_writer.h"
+#include "client/copy/backup/checkpoints.h"
 #include "client/copy/backup/errors.h"
 #include "client/copy/backup/restore_offsets.h"
 #include "client/copy/backup/store_lock.h"
+#include "client/copy/holes.h"
 #include "client/copy/patterns.h"
 #include "client/copy/queue_state.h"
 #include "storage/base/coding.h"
@@ -25,6 +27,8 @@ namespace {
 constexpr int kBackupRestartsMax = 3;
 // How often it moves the end of a compacted topic. Each pass is shorter, so compaction is less and less likely to overtake it.
 constexpr int kBackupExtensionsMax = 8;
+// What a backup that is killed has to copy again.
+constexpr Duration kBackupCheckpointInterval = std::chrono::minutes(1);
 
 struct TopicBackup {
   enum class State : uint8_t { kCopying, kRestart, kDone, kDeleted };
@@ -74,6 +78,7 @@ class BackupCreator {
           &BackupCreator::KeepUnavailablePartitions, &BackupCreator::CheckRecoveries, &BackupCreator::WriteManifest}) {
       if (Error error = (this->*step)(); !error.ok()) return error;
     }
+    DeleteCheckpoints(store_);
     return SummarizeBackup(manifest_);
   }
 
@@ -371,22 +376,30 @@ class BackupCreator {
 
   // Each topic continues the newest backup that has it with all its files.
   Error ContinueEarlierBackups() {
-    if (options_.full || earlier_.empty()) return {};
+    const std::optional<Manifest> checkpoint = options_.full ? std::nullopt : ReadCheckpoint(store_, manifest_);
+    if (options_.full || (earlier_.empty() && !checkpoint)) return {};
     FLOTILLA_ASSIGN_OR_RETURN_ERROR(const DataFileSizes sizes, ListDataFiles(store_));
     std::map<TopicKey, TopicBackup*> undecided;
     for (auto& [key, topic] : topics_) {
       if (topic.state == State::kCopying) undecided[key] = &topic;
     }
-    const auto is_undecided = [&undecided](const TopicKey& key) { return undecided.contains(key); };
-    for (auto summary = earlier_.rbegin(); summary != earlier_.rend(); ++summary) {
-      if (std::none_of(summary->topics.begin(), summary->topics.end(), is_undecided)) continue;
-      FLOTILLA_ASSIGN_OR_RETURN_ERROR(const Manifest earlier, ReadManifest(store_, summary->id));
+    const auto continue_from = [&](const Manifest& earlier) {
       const auto first_file = static_cast<uint32_t>(manifest_.files_size());
       manifest_.mutable_files()->MergeFrom(earlier.files());
       for (const backup::v1::Topic& base : earlier.topics()) {
         const auto found = undecided.find({.name = base.name(), .id = base.topic_id()});
         if (found != undecided.end() && DecideOnBase(*found->second, base, first_file, sizes)) undecided.erase(found);
       }
+    };
+    if (checkpoint) {
+      observer_.on_notice("continuing the unfinished backup " + checkpoint->id());
+      continue_from(*checkpoint);
+    }
+    const auto is_undecided = [&undecided](const TopicKey& key) { return undecided.contains(key); };
+    for (auto summary = earlier_.rbegin(); summary != earlier_.rend(); ++summary) {
+      if (std::none_of(summary->topics.begin(), summary->topics.end(), is_undecided)) continue;
+      FLOTILLA_ASSIGN_OR_RETURN_ERROR(const Manifest earlier, ReadManifest(store_, summary->id));
+      continue_from(earlier);
     }
     return {};
   }
@@ -444,8 +457,30 @@ class BackupCreator {
                      partition->end_offset());
       }
     }
-    while (!runner.done()) {
+    Error error = RunJobs(runner, writer);
+    if (error.ok()) return writer.Flush();
+    if (progress_.bytes > 0 && SaveProgress(writer).ok()) observer_.on_notice("the next backup reuses what this one has copied");
+    return error;
+  }
+
+  Error SaveProgress(BackupWriter& writer) {
+    if (Error error = writer.Flush(); !error.ok()) return error;
+    if (Error error = files_.Finish(); !error.ok()) return error;
+    Manifest checkpoint = manifest_;
+    for (const auto& [key, topic] : topics_) {
+      const bool usable = topic.state == State::kCopying || topic.state == State::kDone;
+      if (usable && topic.live.topic.skipped_partitions.empty()) *checkpoint.add_topics() = topic.entry;
+    }
+    return WriteCheckpoint(store_, std::move(checkpoint));
+  }
+
+  Error RunJobs(JobRunner& runner, BackupWriter& writer) {
+    for (MonotonicTime saved_at = clock_.Now(); !runner.done();) {
       if (Error error = KeepGoing(); !error.ok()) return error;
+      if (clock_.Now() - saved_at >= kBackupCheckpointInterval) {
+        if (Error error = SaveProgress(writer); !error.ok()) return error;
+        saved_at = clock_.Now();
+      }
       const Result<std::optional<JobRunner::Stopped>> stopped = runner.Run();
       if (!stopped.ok() && RemoveLeaderlessJobs(runner)) continue;
       if (!stopped.ok()) {
@@ -455,7 +490,7 @@ class BackupCreator {
       if (Error error = stopped->has_value() ? HandleStop(runner, **stopped) : Error(); !error.ok()) return error;
       observer_.on_progress(progress_);
     }
-    return writer.Flush();
+    return {};
   }
 
   bool RemoveLeaderlessJobs(JobRunner& runner) {
@@ -497,7 +532,8 @@ class BackupCreator {
       first_offset = partition->start_offset();
       partition->set_start_offset(job.skip_to_offset);
     }
-    *topic.entry.add_holes() = TrimmedBackupHole(job.from.partition, first_offset, job.skip_to_offset, clock_.WallMillis());
+    *topic.entry.add_holes() =
+        MakeHole(v1::COPY_HOLE_KIND_TRIMMED, job.from.partition, first_offset, job.skip_to_offset, clock_.WallMillis());
     runner.Start(job, partition->end_offset());
   }
 

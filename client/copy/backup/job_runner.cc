@@ -1,9 +1,11 @@
 #include "client/copy/backup/job_runner.h"
 
+#include <algorithm>
 #include <iterator>
 #include <utility>
 
 #include "client/copy/backup/errors.h"
+#include "client/copy/holes.h"
 
 namespace flotilla::copy {
 namespace {
@@ -48,6 +50,8 @@ Result<std::optional<JobRunner::Stopped>> JobRunner::Run() {
     Running& known = running->second;
     const JobProgress now = engine_.Progress(running->first);
     if (now.end_offset && *now.end_offset > known.end_offset) {
+      if (account_ != nullptr)
+        account_->Deliver(known.job.to.topic.name, known.job.to.partition, {.first = known.end_offset, .end = *now.end_offset});
       progress_.offsets_done += *now.end_offset - std::exchange(known.end_offset, *now.end_offset);
       progress_.bytes += now.bytes - std::exchange(known.bytes, now.bytes);
       advanced_ = clock_.Now();
@@ -57,6 +61,32 @@ Result<std::optional<JobRunner::Stopped>> JobRunner::Run() {
   }
   if (!stopped && !done() && clock_.Now() - advanced_ > limits_.wait) return Stalled();
   return stopped;
+}
+
+Error JobRunner::Finish(const BackupObserver& observer, const OnHole& on_hole, Account& account) {
+  account_ = &account;
+  for (const auto& [id, running] : jobs_) {
+    account.Declare(running.job.to.topic.name, running.job.to.partition, {.first = running.end_offset, .end = *running.job.stop_offset});
+  }
+  while (!done()) {
+    if (Error error = observer.CheckInterrupt(); !error.ok()) return error;
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(std::optional<Stopped> stopped, Run());
+    observer.on_progress(progress_);
+    if (!stopped) continue;
+    auto& [job, state] = *stopped;
+    if (state.state == JobState::kFailed) return state.error.Prefixed(job.to.topic.name + "/" + std::to_string(job.to.partition));
+    if (!IsSkippable(state.hole)) {
+      return BackupError(client::ErrorCode::kAborted, "OFFSET_OUT_OF_RANGE",
+                         "topic " + job.to.topic.name + ": " + DescribeHole(state.hole));
+    }
+    job.skip_from_offset = state.hole.first_offset();
+    job.skip_to_offset = std::min(state.hole.end_offset(), *job.stop_offset);
+    const v1::CopyHole hole = MakeHole(state.hole.kind(), job.to.partition, job.skip_from_offset, job.skip_to_offset, clock_.WallMillis());
+    if (Error error = on_hole(job, hole); !error.ok()) return error;
+    job.check.reset();
+    Start(job, job.skip_from_offset);
+  }
+  return {};
 }
 
 JobRunner::Jobs::iterator JobRunner::Forget(Jobs::iterator running) {

@@ -7,6 +7,7 @@
 #include <optional>
 #include <string>
 
+#include "client/copy/account.h"
 #include "client/copy/engine.h"
 
 namespace flotilla::copy {
@@ -55,6 +56,9 @@ class JobRunner {
   // Copies for a few milliseconds. Forgets the jobs that are done, and returns and forgets one that has stopped.
   // TIMED_OUT names the partitions that wait.
   Result<std::optional<Stopped>> Run();
+  // Runs all jobs to their ends, and enters their ranges into `account`. A skippable hole is passed once `on_hole` has recorded it.
+  using OnHole = std::function<Error(const Job&, const v1::CopyHole&)>;
+  Error Finish(const BackupObserver& observer, const OnHole& on_hole, Account& account);
 
  private:
   struct Running {
@@ -73,6 +77,7 @@ class JobRunner {
   Engine engine_;
   Jobs jobs_;
   MonotonicTime advanced_;
+  Account* account_ = nullptr;  // during Finish
 };
 
 }  // namespace flotilla::copy

@@ -20,7 +20,9 @@ namespace {
 struct TopicRestore {
   const backup::v1::Topic* stored = nullptr;
   std::string name;
-  std::optional<v1::Topic> topic = {};  // in the cluster
+  std::vector<int64_t> ends = {};          // by partition
+  std::optional<SourceTopic> tiered = {};  // in the object store
+  std::optional<v1::Topic> topic = {};     // in the cluster
 
   // The next state is read-only, and the last has a promotion.
   bool is_copy() const { return topic->mode() == v1::TOPIC_MODE_COPY; }
@@ -35,17 +37,16 @@ bool IsUnfinishedRestore(const v1::Topic& topic) {
 // The topic as in the backup, except that the settings in `suspended` have no limit.
 SourceTopic RestoredTopicLike(const TopicRestore& restore, const std::map<std::string, std::string>& suspended) {
   SourceTopic like{.key = {.name = restore.name, .id = restore.stored->topic_id()},
-                   .partition_count = restore.stored->partitions_size(),
+                   .partition_count = static_cast<int32_t>(restore.ends.size()),
                    .replication_factor = restore.stored->replication_factor()};
   for (const auto& setting : restore.stored->config())
     like.config[setting.first] = suspended.contains(setting.first) ? "-1" : setting.second;
   return like;
 }
 
-std::vector<int64_t> RestoredEndOffsets(const backup::v1::Topic& stored) {
-  std::vector<int64_t> ends;
-  for (const backup::v1::Partition& partition : stored.partitions()) ends.push_back(partition.end_offset());
-  return ends;
+// The backup's blocks do not show the age and the size of the records that come from the object store.
+std::map<std::string, std::string> SuspendedLimits(const TopicRestore& restore, int64_t now_ms) {
+  return restore.tiered ? RetentionLimits(*restore.stored) : RetentionLimitsAtRisk(*restore.stored, now_ms);
 }
 
 Error RestoreConflict(std::string message) {
@@ -58,17 +59,21 @@ class BackupRestorer {
       : store_(store), sink_(sink), clock_(clock), options_(options), observer_(observer) {}
 
   Result<RestoreReport> Run() {
-    // The first six change nothing. Promotion is last, so a writable topic has its records, committed offsets and queues.
+    // The first seven change nothing. Promotion is last, so a writable topic has its records, committed offsets and queues.
     for (const auto step :
-         {&BackupRestorer::ReadCluster, &BackupRestorer::ReadBackup, &BackupRestorer::CheckNames, &BackupRestorer::CheckSubscribers,
-          &BackupRestorer::CheckFiles, &BackupRestorer::ReadQueues, &BackupRestorer::CreateCopies, &BackupRestorer::CopyRecords,
-          &BackupRestorer::RestoreConsumers, &BackupRestorer::RaiseRevisions, &BackupRestorer::RestoreKeys, &BackupRestorer::RestoreAccess,
-          &BackupRestorer::PromoteCopies}) {
+         {&BackupRestorer::ReadCluster, &BackupRestorer::ReadBackup, &BackupRestorer::ReadTier, &BackupRestorer::CheckNames,
+          &BackupRestorer::CheckSubscribers, &BackupRestorer::CheckFiles, &BackupRestorer::ReadQueues, &BackupRestorer::CreateCopies,
+          &BackupRestorer::CopyRecords, &BackupRestorer::CopyTieredRecords, &BackupRestorer::RestoreConsumers,
+          &BackupRestorer::RaiseRevisions, &BackupRestorer::RestoreKeys, &BackupRestorer::RestoreAccess, &BackupRestorer::PromoteCopies}) {
       if (options_.dry_run && step == &BackupRestorer::CreateCopies) return Preview();
       Error error = observer_.CheckInterrupt();
       if (error.ok()) error = (this->*step)();
       if (error.ok()) continue;
-      if (started_) observer_.on_notice("the restore of backup " + manifest_.id() + " is not finished; run the command again to resume it");
+      const std::string advice =
+          error.reason() == "BACKUP_DAMAGED"
+              ? "replace the file from another copy of the backup and run the command again, or add --skip-damaged to restore all else"
+              : "run the command again to resume it";
+      if (started_) observer_.on_notice("the restore of backup " + manifest_.id() + " is not finished; " + advice);
       return error;
     }
     return report_;
@@ -123,9 +128,42 @@ class BackupRestorer {
     }
     DropUnusedBlocks(&manifest_);
     if (options_.until_time_ms != 0) WarnOfEmptyTopics();
-    BackupSummary selected = SummarizeBackup(manifest_);
-    report_.holes = std::move(selected.holes);
-    report_.unavailable = std::move(selected.unavailable);
+    report_.unavailable = SummarizeBackup(manifest_).unavailable;
+    report_.account = AccountOf({}, report_.unavailable);
+    for (const backup::v1::Topic& stored : manifest_.topics()) {
+      TopicRestore& restore = topics_.emplace_back(TopicRestore{.stored = &stored, .name = TargetName(stored.name())});
+      for (const backup::v1::Partition& partition : stored.partitions()) restore.ends.push_back(partition.end_offset());
+    }
+    return {};
+  }
+
+  // The store may have newer records, partitions and settings of a topic.
+  Error ReadTier() {
+    if (!options_.open_tier) return {};
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(tier_, options_.open_tier(manifest_.cluster_id()));
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto catalog, tier_->Catalog());
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::vector<SourceTopic> tiered, tier_->ListTopics({}));
+    for (const std::string& loss : catalog->unreadable) report_.account.AddLoss(loss);
+    for (const SourceTopic& topic : tiered) {
+      const auto restore = std::ranges::find(topics_, topic.key.id, [](const TopicRestore& one) { return one.stored->topic_id(); });
+      if (restore == topics_.end()) {
+        if (options_.topics.empty())
+          observer_.on_notice("only the store has topic " + topic.key.name + "; restore it next, with `flotilla tier restore`");
+        continue;
+      }
+      const StoredTopic& stored = catalog->topics.at(topic.key.name);
+      for (const std::string& loss : stored.losses) report_.account.AddLoss("topic " + restore->name + ", " + loss);
+      restore->tiered = topic;
+      restore->ends.resize(std::max(restore->ends.size(), stored.partitions.size()));
+      bool is_newer = std::ssize(stored.partitions) > restore->stored->partitions_size();
+      for (size_t i = 0; i < stored.partitions.size(); ++i) {
+        is_newer |= SignedOffset(stored.partitions[i].end) >= restore->ends[i];
+        restore->ends[i] = std::max(restore->ends[i], SignedOffset(stored.partitions[i].end));
+      }
+      auto& config = *manifest_.mutable_topics(static_cast<int>(restore - topics_.begin()))->mutable_config();
+      for (const auto& [name, value] : stored.description.settings)
+        config[name] = is_newer || !config.contains(name) ? value : config[name];
+    }
     return {};
   }
 
@@ -164,8 +202,8 @@ class BackupRestorer {
   Error CheckNames() {
     const bool resumes = IsBeingRestored(SummarizeBackup(manifest_));
     std::string conflicts;
-    for (const backup::v1::Topic& stored : manifest_.topics()) {
-      TopicRestore& restore = topics_.emplace_back(TopicRestore{.stored = &stored, .name = TargetName(stored.name())});
+    for (TopicRestore& restore : topics_) {
+      const backup::v1::Topic& stored = *restore.stored;
       const auto found = existing_.find(restore.name);
       if (found == existing_.end()) continue;
       restore.topic = found->second;
@@ -178,6 +216,9 @@ class BackupRestorer {
       FLOTILLA_ASSIGN_OR_RETURN_ERROR(const bool untouched, same&& restore.promoted() ? IsAsRestored(restore) : Result<bool>(false));
       if (untouched) continue;
       conflicts += (conflicts.empty() ? "" : ", ") + restore.name;
+      if (origin.kind() == v1::COPY_ORIGIN_KIND_FLOTILLA && origin.topic_id() == stored.topic_id()) {
+        conflicts += " (a copy of the same topic; --only-offsets adds its committed offsets, and --tier combines a backup with the store)";
+      }
       if (!unfinished) continue;
       conflicts += " (an unfinished restore with --backup " + origin.backup_id() +
                    (origin.until_time_ms() == 0 ? "" : " --until " + std::to_string(origin.until_time_ms())) + ")";
@@ -189,16 +230,19 @@ class BackupRestorer {
 
   Result<bool> IsAsRestored(const TopicRestore& restore) {
     FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::vector<PartitionOffsets> offsets, sink_.ListOffsets(*restore.topic));
-    return std::equal(offsets.begin(), offsets.end(), restore.stored->partitions().begin(), restore.stored->partitions().end(),
-                      [](const PartitionOffsets& now, const backup::v1::Partition& stored) {
-                        return now.log_start_offset <= stored.start_offset() && now.high_watermark == stored.end_offset();
-                      });
+    bool same = offsets.size() == restore.ends.size();
+    for (int i = 0; same && i < restore.stored->partitions_size(); ++i) {
+      same = offsets[static_cast<size_t>(i)].log_start_offset <= restore.stored->partitions(i).start_offset();
+    }
+    return same && std::ranges::equal(offsets, restore.ends, {}, &PartitionOffsets::high_watermark);
   }
 
   Error CheckFiles() {
+    if (options_.skips_damage) return {};
     FLOTILLA_ASSIGN_OR_RETURN_ERROR(const DataFileSizes sizes, ListDataFiles(store_));
     for (const backup::v1::File& file : manifest_.files()) {
-      if (Error error = CheckDataFileListed(sizes, file); !error.ok()) return error.Prefixed("nothing was restored");
+      if (Error error = CheckDataFileListed(sizes, file); !error.ok())
+        return error.Prefixed("nothing was restored (--skip-damaged restores all else)");
     }
     return {};
   }
@@ -208,9 +252,8 @@ class BackupRestorer {
     CopiedQueueTopics copied;
     bool has_dead_letter_topic = false;
     for (const TopicRestore& restore : topics_) {
-      copied[restore.stored->name()] = {.new_name = options_.new_name,
-                                        .end_offsets = RestoredEndOffsets(*restore.stored),
-                                        .promoted = restore.topic && !restore.is_copy()};
+      copied[restore.stored->name()] = {
+          .new_name = options_.new_name, .end_offsets = restore.ends, .promoted = restore.topic && !restore.is_copy()};
       has_dead_letter_topic = has_dead_letter_topic || restore.stored->config().contains(kDeadLettersOfConfig);
     }
     auto queues = ReadStoredQueues(store_, manifest_, copied, options_.new_name.empty() ? TopicScope(options_.topics) : TopicScope());
@@ -222,7 +265,8 @@ class BackupRestorer {
     return supported.Prefixed("nothing was restored (--no-offsets leaves out queues, and --topics can leave out dead-letter topics)");
   }
 
-  v1::CopyInfo NewCopyInfo(const backup::v1::Topic& stored) const {
+  v1::CopyInfo NewCopyInfo(const TopicRestore& restore) const {
+    const backup::v1::Topic& stored = *restore.stored;
     v1::CopyInfo info;
     v1::CopyOrigin* origin = info.mutable_origin();
     origin->set_kind(v1::COPY_ORIGIN_KIND_BACKUP);
@@ -235,6 +279,7 @@ class BackupRestorer {
     for (const backup::v1::Partition& partition : stored.partitions()) info.add_start_offsets(partition.start_offset());
     for (const v1::CopyHole& hole : stored.copy_holes()) AddHole(hole, &info);
     for (const v1::CopyHole& hole : stored.holes()) AddHole(hole, &info);
+    if (restore.tiered) InheritHoles(restore.tiered->holes, &info);
     for (const auto& [setting, value] : RetentionLimits(stored)) (*info.mutable_suspended_config())[setting] = value;
     return info;
   }
@@ -247,8 +292,8 @@ class BackupRestorer {
     const auto failure = [&restore](const Error& error) {
       return error.Prefixed("cannot create topic " + restore.name + (error.reason() == "NOT_ENOUGH_NODES" ? " (use --replicas)" : ""));
     };
-    if (options_.dry_run) return failure(sink_.ValidateCopy(like, replicas, NewCopyInfo(*restore.stored)));
-    const Result<v1::Topic> created = sink_.CreateCopy(like, replicas, NewCopyInfo(*restore.stored));
+    if (options_.dry_run) return failure(sink_.ValidateCopy(like, replicas, NewCopyInfo(restore)));
+    const Result<v1::Topic> created = sink_.CreateCopy(like, replicas, NewCopyInfo(restore));
     if (!created.ok()) return failure(created.error());
     restore.topic = *created;
     return {};
@@ -266,30 +311,62 @@ class BackupRestorer {
   }
 
   Error CopyRecords() {
-    const std::unique_ptr<Reader> reader = NewBackupReader(store_, manifest_);
-    const std::unique_ptr<Writer> writer = sink_.NewWriter();
-    BackupProgress progress;
-    JobRunner runner(*reader, *writer, clock_, options_.limits, progress);
+    std::vector<std::pair<Job, int64_t>> jobs;
     for (const TopicRestore& restore : topics_) {
       for (int32_t index = 0; restore.is_copy() && index < restore.stored->partitions_size(); ++index) {
         const backup::v1::Partition& partition = restore.stored->partitions(index);
-        runner.Start({.from = {.topic = {.name = restore.stored->name(), .id = restore.stored->topic_id()}, .partition = index},
-                      .to = {.topic = KeyOf(*restore.topic), .partition = index, .mode_epoch = restore.topic->mode_epoch()},
-                      .stop_offset = partition.end_offset()},
-                     partition.start_offset());
+        const TopicKey from{.name = restore.stored->name(), .id = restore.stored->topic_id()};
+        jobs.emplace_back(JobOf(restore, from, index, partition.end_offset()), partition.start_offset());
       }
     }
-    while (!runner.done()) {
-      if (Error error = observer_.CheckInterrupt(); !error.ok()) return error;
-      FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::optional<JobRunner::Stopped> stopped, runner.Run());
-      if (stopped.has_value()) {
-        const auto& [job, state] = *stopped;
-        const Error error = state.state == JobState::kFailed ? state.error : RestoreConflict(DescribeHole(state.hole));
-        return error.Prefixed(job.to.topic.name + "/" + std::to_string(job.to.partition));
+    return RunJobs(*NewBackupReader(store_, manifest_, options_.skips_damage), jobs);
+  }
+
+  // Only if the store has the backup's last record, or has passed it.
+  Error CopyTieredRecords() {
+    std::vector<std::pair<Job, int64_t>> jobs;
+    for (const TopicRestore& restore : topics_) {
+      for (int32_t index = 0; restore.is_copy() && restore.tiered && index < std::ssize(restore.ends); ++index) {
+        const auto& partition =
+            index < restore.stored->partitions_size() ? restore.stored->partitions(index) : backup::v1::Partition::default_instance();
+        Job job = JobOf(restore, restore.tiered->key, index, restore.ends[static_cast<size_t>(index)]);
+        if (partition.last_append_time_ms() != 0) {
+          job.check = {.last_record =
+                           RecordMark{.offset = partition.last_record_offset(), .append_timestamp_ms = partition.last_append_time_ms()}};
+        }
+        if (job.stop_offset > partition.end_offset()) jobs.emplace_back(job, partition.end_offset());
       }
-      observer_.on_progress(progress);
     }
+    return jobs.empty() ? Error() : RunJobs(*tier_->NewReader(), jobs);
+  }
+
+  static Job JobOf(const TopicRestore& restore, const TopicKey& from, int32_t partition, int64_t stop_offset) {
+    return {.from = {.topic = from, .partition = partition},
+            .to = {.topic = KeyOf(*restore.topic), .partition = partition, .mode_epoch = restore.topic->mode_epoch()},
+            .stop_offset = stop_offset};
+  }
+
+  // Each job has its first offset.
+  Error RunJobs(Reader& reader, const std::vector<std::pair<Job, int64_t>>& jobs) {
+    const std::unique_ptr<Writer> writer = sink_.NewWriter();
+    BackupProgress progress;
+    JobRunner runner(reader, *writer, clock_, options_.limits, progress);
+    for (const auto& [job, first_offset] : jobs) runner.Start(job, first_offset);
+    return runner.Finish(observer_, std::bind_front(&BackupRestorer::StoreHole, this), report_.account);
+  }
+
+  Error StoreHole(const Job& job, const v1::CopyHole& hole) {
+    std::optional<v1::Topic>& topic = std::ranges::find(topics_, job.to.topic.name, &TopicRestore::name)->topic;
+    v1::CopyInfo info = topic->copy();
+    if (!AddHole(hole, &info)) return {};
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(topic, sink_.SetMode(*topic, v1::TOPIC_MODE_COPY, info));
     return {};
+  }
+
+  // Also those that an earlier run has found.
+  void ReportHoles(const TopicRestore& restore) {
+    const v1::CopyInfo info = restore.topic ? restore.topic->copy() : NewCopyInfo(restore);
+    for (const v1::CopyHole& hole : info.holes()) report_.account.AddHole(restore.stored->name(), hole);
   }
 
   // All offsets of the backup, not only those of the records that this run has added.
@@ -297,7 +374,7 @@ class BackupRestorer {
     ConsumerRestore consumers{.queues = queues_};
     for (const TopicRestore& restore : topics_) {
       if (!options_.offsets || (restore.topic && !restore.is_copy())) continue;
-      AddStoredOffsets(*restore.stored, restore.name, RestoredEndOffsets(*restore.stored), &consumers.groups);
+      AddStoredOffsets(*restore.stored, restore.name, restore.ends, &consumers.groups);
     }
     return consumers;
   }
@@ -311,9 +388,10 @@ class BackupRestorer {
   Result<RestoreReport> Preview() {
     for (TopicRestore& restore : topics_) {
       if (Error error = CreateCopy(restore); !error.ok()) return error;
+      ReportHoles(restore);
       const bool promoted = restore.topic && restore.promoted();
-      report_.topics.push_back({.name = restore.name, .end_offsets = RestoredEndOffsets(*restore.stored), .already_restored = promoted});
-      if (!promoted) report_.topics.back().suspended_config = RetentionLimitsAtRisk(*restore.stored, clock_.WallMillis());
+      report_.topics.push_back({.name = restore.name, .end_offsets = restore.ends, .already_restored = promoted});
+      if (!promoted) report_.topics.back().suspended_config = SuspendedLimits(restore, clock_.WallMillis());
     }
     ReportConsumers(Consumers(), &report_);
     for (const auto step : {&BackupRestorer::RestoreKeys, &BackupRestorer::RestoreAccess}) {
@@ -345,7 +423,11 @@ class BackupRestorer {
     BlockReader blocks(store_, manifest_);
     for (const BlockRef& block : manifest_.keys()) {
       backup::v1::Keys keys;
-      if (Error error = blocks.Read(block, &keys); !error.ok()) return error;
+      if (Error error = blocks.Read(block, &keys); !error.ok()) {
+        if (!options_.skips_damage || !IsBackupDamage(error)) return error;
+        report_.account.AddLoss("keys are missing: " + std::string(error.message()));
+        continue;
+      }
       for (const v1::KeyValue& key : keys.keys()) {
         if (Error error = observer_.CheckInterrupt(); !error.ok()) return error;
         const Result<bool> written = RestoreKey(key);
@@ -385,13 +467,13 @@ class BackupRestorer {
 
   Error PromoteCopies() {
     for (TopicRestore& restore : topics_) {
-      RestoredTopic result{
-          .name = restore.name, .end_offsets = RestoredEndOffsets(*restore.stored), .already_restored = restore.promoted()};
+      RestoredTopic result{.name = restore.name, .end_offsets = restore.ends, .already_restored = restore.promoted()};
       if (Error error = restore.promoted() ? Error() : Promote(restore); !error.ok()) return error.Prefixed("topic " + restore.name);
       for (const auto& setting : restore.topic->copy().suspended_config()) {
         const auto now = restore.topic->config().find(setting.first);
         if (now != restore.topic->config().end() && now->second == "-1") result.suspended_config[setting.first] = setting.second;
       }
+      ReportHoles(restore);
       report_.topics.push_back(std::move(result));
     }
     return {};
@@ -402,10 +484,10 @@ class BackupRestorer {
     Result<v1::Topic> topic = sink_.SetMode(*restore.topic, v1::TOPIC_MODE_READ_ONLY, std::nullopt);
     if (!topic.ok()) return topic.error();
     FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::vector<int64_t> ends, sink_.Barrier(*topic));
-    if (ends != RestoredEndOffsets(*restore.stored)) {
+    if (ends != restore.ends) {
       return RestoreConflict("its partitions or end offsets differ from the backup's; delete the topic, and restore it again");
     }
-    const std::map<std::string, std::string> suspended = RetentionLimitsAtRisk(*restore.stored, clock_.WallMillis());
+    const std::map<std::string, std::string> suspended = SuspendedLimits(restore, clock_.WallMillis());
     topic = sink_.Follow(*topic, RestoredTopicLike(restore, suspended));
     if (!topic.ok()) return topic.error();
     std::vector<std::string> inherited(restore.stored->inherited_config().begin(), restore.stored->inherited_config().end());
@@ -432,6 +514,7 @@ class BackupRestorer {
   const BackupObserver& observer_;
   std::map<std::string, v1::Topic> existing_;
   Manifest manifest_;
+  TierSource* tier_ = nullptr;
   std::vector<TopicRestore> topics_;
   std::vector<SelectedQueue> queues_;
   bool started_ = false;

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <string>
 #include <vector>
@@ -11,6 +12,7 @@
 #include "client/copy/backup/catalog.h"
 #include "client/copy/backup/job_runner.h"
 #include "client/copy/sink.h"
+#include "client/copy/tier/tier_source.h"
 
 namespace flotilla::copy {
 
@@ -25,7 +27,10 @@ struct RestoreOptions {
   bool access = false;
   int32_t replication_factor = 0;  // 0: as in the backup
   BackupLimits limits = {};
-  bool dry_run = false;  // checks everything that needs no change, and reports what it would restore
+  bool dry_run = false;       // checks everything that needs no change, and reports what it would restore
+  bool skips_damage = false;  // a missing or damaged block becomes a hole
+  // Opens the object store of that cluster for a restore. Tiered topics then continue with its newer records. It outlives the restore.
+  std::function<Result<TierSource*>(const std::string& cluster_id)> open_tier = nullptr;
 };
 
 struct RestoredTopic {
@@ -39,8 +44,8 @@ struct RestoredTopic {
 struct RestoreReport {
   std::string backup_id;
   std::vector<RestoredTopic> topics = {};
-  std::vector<BackupHole> holes = {};
-  std::vector<UnavailablePartition> unavailable = {};  // with any, the restore is incomplete
+  Account account = {};
+  std::vector<UnavailablePartition> unavailable = {};  // they are in the account too
   std::vector<std::string> groups = {};
   std::vector<std::string> queues = {};
   int64_t keys_restored = 0;

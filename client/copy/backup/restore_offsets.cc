@@ -128,6 +128,7 @@ Result<RestoreReport> RestoreOffsets(ObjectStore& store, Sink& sink, const Offse
   RestoreReport report{.backup_id = id};
   report.unavailable = SummarizeBackup(manifest).unavailable;
   std::erase_if(report.unavailable, [](const UnavailablePartition& one) { return one.topic != kCoordinatorsTopic; });
+  report.account = AccountOf({}, report.unavailable);
   ReportConsumers(*consumers, &report);
   std::vector<std::string> names = report.groups;
   names.insert(names.end(), report.queues.begin(), report.queues.end());

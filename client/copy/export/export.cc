@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <map>
+#include <thread>
 #include <utility>
 
 #include "client/copy/backup/errors.h"
@@ -11,11 +12,13 @@
 namespace flotilla::copy {
 namespace {
 
+constexpr Duration kStableOffsetsPollPause = std::chrono::milliseconds(100);
+
 class ExportWriter final : public Writer {
  public:
   ExportWriter(const ExportOptions& options, const RecordWriter& write) : options_(options), write_(write) {}
 
-  // Where the partition's next job starts.
+  // Where the partition's job starts.
   void SetEnd(const WriteTo& to, int64_t offset) { ends_[{to.topic.name, to.partition}] = offset; }
   int64_t records() const { return records_; }
 
@@ -43,6 +46,7 @@ class ExportWriter final : public Writer {
                          "the batch at offset " + std::to_string(batch.base_offset) + " is damaged");
     };
     if (crc32c::Value(batch.content.view()) != batch.crc32c) return corrupt();
+    if (!write_) return {};
     FLOTILLA_ASSIGN_OR_RETURN_ERROR(const Bytes records, OpenBatch(batch));
     client::FetchedMessage message;
     message.start_offset = batch.base_offset;
@@ -70,51 +74,57 @@ class ExportWriter final : public Writer {
   int64_t records_ = 0;
 };
 
-Error StartExportJobs(Source& source, const SourceTopic& topic, const ExportOptions& options, ExportWriter& writer, JobRunner& runner) {
-  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::vector<PartitionOffsets> offsets, source.ListOffsets(topic));
-  Result<std::vector<int64_t>> firsts = std::vector<int64_t>(offsets.size());
-  if (options.since_ms) firsts = source.OffsetsAtTime(topic, *options.since_ms);
-  if (!firsts.ok()) return firsts.error();
-  for (size_t i = 0; i < std::min(offsets.size(), firsts->size()); ++i) {
-    const auto partition = static_cast<int32_t>(i);
-    const Job job{.from = {.topic = topic.key, .partition = partition},
-                  .to = {.topic = topic.key, .partition = partition},
-                  .stop_offset = offsets[i].last_stable_offset};
-    const int64_t first = std::max(offsets[i].log_start_offset, (*firsts)[i]);
-    writer.SetEnd(job.to, first);
-    runner.Start(job, first);
+// The present high watermarks, with the last stable offsets that they have reached by `deadline`.
+Result<std::vector<PartitionOffsets>> AwaitStableOffsets(Source& source, const SourceTopic& topic, const Clock& clock,
+                                                         MonotonicTime deadline, const BackupObserver& observer) {
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(std::vector<PartitionOffsets> offsets, source.ListOffsets(topic));
+  const auto is_stable = [](const PartitionOffsets& one) { return one.last_stable_offset >= one.high_watermark; };
+  for (bool told = false; !std::ranges::all_of(offsets, is_stable) && clock.Now() < deadline;) {
+    if (!std::exchange(told, true)) observer.on_notice("waiting for open transactions in topic " + topic.key.name);
+    if (Error error = observer.CheckInterrupt(); !error.ok()) return error;
+    std::this_thread::sleep_for(kStableOffsetsPollPause);
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::vector<PartitionOffsets> later, source.ListOffsets(topic));
+    for (size_t i = 0; i < offsets.size(); ++i)
+      offsets[i].last_stable_offset = std::min(later[i].last_stable_offset, offsets[i].high_watermark);
   }
-  return {};
+  return offsets;
 }
 
 }  // namespace
 
 Result<int64_t> ExportRecords(Source& source, const std::vector<SourceTopic>& topics, const ExportOptions& options,
-                              const RecordWriter& write, const Clock& clock, const BackupObserver& observer) {
+                              const RecordWriter& write, const Clock& clock, const BackupObserver& observer, Account& account) {
   const std::unique_ptr<Reader> reader = source.NewReader();
   ExportWriter writer(options, write);
   BackupProgress progress;
-  JobRunner runner(*reader, writer, clock, options.limits, progress);
+  std::vector<std::pair<Job, int64_t>> jobs;  // with their first offsets
+  const MonotonicTime deadline = clock.Now() + options.limits.wait;
   for (const SourceTopic& topic : topics) {
-    if (Error error = StartExportJobs(source, topic, options, writer, runner); !error.ok())
-      return error.Prefixed("topic " + topic.key.name);
-  }
-  while (!runner.done()) {
-    if (Error error = observer.CheckInterrupt(); !error.ok()) return error;
-    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::optional<JobRunner::Stopped> stopped, runner.Run());
-    observer.on_progress(progress);
-    if (!stopped) continue;
-    const auto& [job, state] = *stopped;
-    if (state.state == JobState::kFailed) return state.error.Prefixed(job.to.topic.name + "/" + std::to_string(job.to.partition));
-    const std::string topic = "topic " + job.to.topic.name + ": ";
-    if (state.hole.kind() != v1::COPY_HOLE_KIND_TRIMMED) {
-      return BackupError(client::ErrorCode::kAborted, "OFFSET_OUT_OF_RANGE", topic + DescribeHole(state.hole));
+    const std::string& name = topic.key.name;
+    const Result<std::vector<PartitionOffsets>> offsets = AwaitStableOffsets(source, topic, clock, deadline, observer);
+    if (!offsets.ok()) return offsets.error().Prefixed("topic " + name);
+    const auto firsts = options.since_ms ? source.OffsetsAtTime(topic, *options.since_ms) : std::vector<int64_t>(offsets->size());
+    if (!firsts.ok()) return firsts.error().Prefixed("topic " + name);
+    for (const v1::CopyHole& hole : topic.holes) account.AddHole(name, hole);
+    for (size_t i = 0; i < std::min(offsets->size(), firsts->size()); ++i) {
+      const auto partition = static_cast<int32_t>(i);
+      const auto [log_start, stable, end] = (*offsets)[i];
+      if (stable < end) account.AddHole(name, MakeHole(v1::COPY_HOLE_KIND_OPEN_TRANSACTION, partition, stable, end));
+      const Job job{
+          .from = {.topic = topic.key, .partition = partition}, .to = {.topic = topic.key, .partition = partition}, .stop_offset = stable};
+      jobs.emplace_back(job, std::max(log_start, (*firsts)[i]));
     }
-    observer.on_notice("warning: " + topic + "partition " + std::to_string(job.to.partition) + " no longer has the offsets " +
-                       std::to_string(state.hole.first_offset()) + " to " + std::to_string(state.hole.end_offset() - 1));
-    writer.SetEnd(job.to, state.hole.end_offset());
-    runner.Start(job, state.hole.end_offset());
   }
+  JobRunner runner(*reader, writer, clock, options.limits, progress);
+  for (const auto& [job, first] : jobs) {
+    writer.SetEnd(job.to, first);
+    runner.Start(job, first);
+  }
+  const auto on_hole = [&](const Job& job, const v1::CopyHole& hole) {
+    account.AddHole(job.to.topic.name, hole, source.PlaceOf(job.from.topic, hole));
+    return Error();
+  };
+  if (Error error = runner.Finish(observer, on_hole, account); !error.ok()) return error;
   return writer.records();
 }
 

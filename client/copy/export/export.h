@@ -24,8 +24,9 @@ struct ExportOptions {
   BackupLimits limits = {};
 };
 
-// Returns how many records it has written. Records that are trimmed before it reaches them are skipped with a notice.
+// Returns how many records it has written, and enters all offsets into `account`. It skips holes, and what is still behind an open
+// transaction after `limits.wait`. Without `write`, it only verifies the checksums.
 Result<int64_t> ExportRecords(Source& source, const std::vector<SourceTopic>& topics, const ExportOptions& options,
-                              const RecordWriter& write, const Clock& clock, const BackupObserver& observer);
+                              const RecordWriter& write, const Clock& clock, const BackupObserver& observer, Account& account);
 
 }  // namespace flotilla::copy

@@ -7,8 +7,10 @@
 #include <utility>
 #include <vector>
 
+#include "client/copy/holes.h"
 #include "client/copy/kafka/kafka_client.h"
 #include "client/copy/kafka/kafka_records.h"
+#include "storage/base/utf8.h"
 
 namespace flotilla::copy {
 namespace {
@@ -31,7 +33,6 @@ std::optional<std::string_view> KafkaBytesOrNull(const void* data, size_t size) 
 
 // librdkafka returns a name as a C string, and finds a header only by its whole name.
 bool AreHeaderNamesWhole(const rd_kafka_headers_t* headers, const std::vector<client::HeaderView>& views) {
-  if (views.size() > kKafkaHeadersMax) return true;
   std::map<std::string_view, size_t> counts;
   for (const client::HeaderView& view : views) ++counts[view.key];
   const void* value = nullptr;
@@ -41,8 +42,8 @@ bool AreHeaderNamesWhole(const rd_kafka_headers_t* headers, const std::vector<cl
   });
 }
 
-// The views are valid as long as the message.
-Result<KafkaRecord> RecordOfKafkaMessage(const rd_kafka_message_t& message) {
+// The views are valid as long as the message. Nothing: its headers are not representable.
+std::optional<KafkaRecord> RecordOfKafkaMessage(const rd_kafka_message_t& message) {
   KafkaRecord record{.offset = message.offset,
                      .key = KafkaBytesOrNull(message.key, message.key_len),
                      .value = KafkaBytesOrNull(message.payload, message.len)};
@@ -53,18 +54,15 @@ Result<KafkaRecord> RecordOfKafkaMessage(const rd_kafka_message_t& message) {
   rd_kafka_headers_t* headers = nullptr;
   const rd_kafka_resp_err_t code = rd_kafka_message_headers(&message, &headers);
   if (code == RD_KAFKA_RESP_ERR__NOENT) return record;
-  if (code != RD_KAFKA_RESP_ERR_NO_ERROR) {
-    return KafkaError(RD_KAFKA_RESP_ERR__BAD_MSG, "the headers at offset " + std::to_string(message.offset) + " are malformed");
-  }
+  if (code != RD_KAFKA_RESP_ERR_NO_ERROR || rd_kafka_header_cnt(headers) > kKafkaHeadersMax) return std::nullopt;
   const char* name = nullptr;
   const void* value = nullptr;
   size_t size = 0;
   while (rd_kafka_header_get_all(headers, record.headers.size(), &name, &value, &size) == RD_KAFKA_RESP_ERR_NO_ERROR) {
+    if (!IsUtf8(name)) return std::nullopt;
     record.headers.push_back({.key = name, .value = KafkaBytesOrNull(value, size).value_or(""), .value_is_null = value == nullptr});
   }
-  if (!AreHeaderNamesWhole(headers, record.headers)) {
-    return KafkaError(RD_KAFKA_RESP_ERR__BAD_MSG, "a header name at offset " + std::to_string(message.offset) + " has a NUL character");
-  }
+  if (!AreHeaderNamesWhole(headers, record.headers)) return std::nullopt;
   return record;
 }
 
@@ -189,19 +187,24 @@ class KafkaReader final : public Reader {
       OnFetchError(id, *message);
       return 0;
     }
-    Result<KafkaRecord> record = RecordOfKafkaMessage(*message);
-    if (!record.ok()) {
-      EmitReceived(id);
-      Fail(id, record.error());
-      return 0;
-    }
     std::vector<KafkaRecord>& records = received_[id];
-    if (record->offset < (records.empty() ? cursor.offset : records.back().offset + 1)) return 0;
+    if (message->offset < (records.empty() ? cursor.offset : records.back().offset + 1)) return 0;
+    std::optional<KafkaRecord> record = RecordOfKafkaMessage(*message);
+    if (!record) return StopBefore(id, message->offset), 0;
     size_t bytes = message->key_len + message->len;
     for (const client::HeaderView& header : record->headers) bytes += header.key.size() + header.value.size();
     records.push_back(*std::move(record));
     messages_.push_back(std::move(message));
     return bytes;
+  }
+
+  // At a record that is not representable.
+  void StopBefore(CursorId id, int64_t offset) {
+    EmitReceived(id);
+    const Cursor& cursor = cursors_.at(id);
+    if (cursor.offset < offset) events_.push_back({.cursor = id, .chunk = Chunk{.first_offset = cursor.offset, .end_offset = offset}});
+    events_.push_back({.cursor = id, .hole = MakeHole(v1::COPY_HOLE_KIND_NOT_REPRESENTABLE, cursor.from.partition, offset, offset + 1)});
+    Close(id);
   }
 
   void OnFetchError(CursorId id, const rd_kafka_message_t& message) {
@@ -227,13 +230,9 @@ class KafkaReader final : public Reader {
     const Result<std::vector<int64_t>> end = start.ok() ? list(RD_KAFKA_OFFSET_END) : start;
     if (!end.ok()) return Fail(id, end.error());
     const bool trimmed = cursor.offset < start->front();
-    v1::CopyHole hole;
-    hole.set_kind(trimmed ? v1::COPY_HOLE_KIND_TRIMMED : v1::COPY_HOLE_KIND_DIVERGED);
-    hole.set_partition(cursor.from.partition);
-    hole.set_first_offset(trimmed ? cursor.offset : std::min(cursor.offset, end->front()));
-    hole.set_end_offset(trimmed ? start->front() : cursor.offset);
-    hole.set_offset_count(hole.end_offset() - hole.first_offset());
-    hole.set_time_ms(clock_.WallMillis());
+    v1::CopyHole hole = MakeHole(trimmed ? v1::COPY_HOLE_KIND_TRIMMED : v1::COPY_HOLE_KIND_DIVERGED, cursor.from.partition,
+                                 trimmed ? cursor.offset : std::min(cursor.offset, end->front()), trimmed ? start->front() : cursor.offset,
+                                 clock_.WallMillis());
     events_.push_back({.cursor = id, .hole = std::move(hole)});
     Close(id);
   }

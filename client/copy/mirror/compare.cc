@@ -72,8 +72,14 @@ class SiteComparer {
       topic.add_differences("the destination has no copy of this source topic");
       return {};
     }
-    for (const v1::CopyHole& hole : pair.sink->copy().holes()) {
+    v1::CopyInfo info = pair.sink->copy();
+    InheritHoles(HolesToInherit(pair), &info);
+    for (const v1::CopyHole& hole : info.holes()) {
       if (!hole.accepted()) topic.add_differences(DescribeHole(hole));
+    }
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::optional<TopicStatus> report, link_.sink_site.ReadReport(*pair.sink));
+    for (int i = 0; report && action == TopicAction::kCopy && i < report->pending_holes_size(); ++i) {
+      if (!IsAccepted(info, report->pending_holes(i))) topic.add_differences(DescribeHole(report->pending_holes(i)));
     }
     if (action == TopicAction::kPromoted) {
       FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::string writes, DescribeWritesAtSource(link_, pair));

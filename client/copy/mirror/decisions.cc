@@ -1,6 +1,7 @@
 #include "client/copy/mirror/decisions.h"
 
 #include <algorithm>
+#include <functional>
 #include <set>
 #include <utility>
 
@@ -12,7 +13,7 @@ namespace {
 bool HoleAffects(const v1::CopyHole& hole, int32_t partition) { return hole.partition() == partition || hole.partition() < 0; }
 
 bool HoleStopsCopying(const v1::CopyHole& hole) {
-  return !hole.accepted() && hole.kind() != v1::COPY_HOLE_KIND_TRIMMED && hole.kind() != v1::COPY_HOLE_KIND_NOT_COPIED;
+  return !hole.accepted() && !IsSkippable(hole) && hole.kind() != v1::COPY_HOLE_KIND_NOT_COPIED;
 }
 
 // Whether missed tombstones were accepted in the partition, up to `offset` or further.
@@ -126,8 +127,7 @@ TopicAction DecideTopic(const TopicPair& pair) {
 }
 
 bool IsAcceptable(const v1::CopyHole& hole) {
-  return hole.kind() == v1::COPY_HOLE_KIND_TRIMMED || hole.kind() == v1::COPY_HOLE_KIND_NOT_COPIED ||
-         hole.kind() == v1::COPY_HOLE_KIND_MISSED_TOMBSTONES;
+  return IsSkippable(hole) || hole.kind() == v1::COPY_HOLE_KIND_NOT_COPIED || hole.kind() == v1::COPY_HOLE_KIND_MISSED_TOMBSTONES;
 }
 
 const v1::CopyHole* FindStoppingHole(const v1::CopyInfo& info) {
@@ -154,7 +154,14 @@ void AddFoundHole(v1::CopyHole hole, bool compacted, v1::CopyInfo* info) {
     AddStoppingHole(hole, info);
     return;
   }
+  // A mirror that restarts before it has skipped a trim finds it again, and perhaps longer.
+  for (const v1::CopyHole& listed : info->holes()) {
+    if (listed.kind() != hole.kind() || listed.partition() != hole.partition() || listed.first_offset() > hole.first_offset()) continue;
+    if (listed.end_offset() <= hole.first_offset() || listed.end_offset() >= hole.end_offset()) continue;
+    hole = MakeHole(hole.kind(), hole.partition(), listed.end_offset(), hole.end_offset(), hole.time_ms());
+  }
   AddHole(hole, info);
+  if (IsLoss(hole)) return;
   const bool has_records = hole.first_offset() > ValueAt(ToVector(info->start_offsets()), static_cast<size_t>(hole.partition()));
   if (!compacted || !has_records || TombstonesAcceptedUpTo(*info, hole.partition(), hole.first_offset())) return;
   hole.set_kind(v1::COPY_HOLE_KIND_MISSED_TOMBSTONES);
@@ -172,14 +179,24 @@ void AcceptHoles(v1::CopyInfo* info) {
   }
 }
 
-int64_t SkipStoredHoles(const v1::CopyInfo& info, int32_t partition, int64_t end_offset) {
-  int64_t offset = end_offset;
-  for (const v1::CopyHole& hole : info.holes()) {
-    if (hole.kind() == v1::COPY_HOLE_KIND_TRIMMED && hole.partition() == partition && hole.first_offset() <= offset) {
-      offset = std::max(offset, hole.end_offset());
-    }
-  }
-  return offset;
+bool IsAccepted(const v1::CopyInfo& info, const v1::CopyHole& loss) {
+  return std::ranges::any_of(info.holes(), [&loss](const v1::CopyHole& hole) {
+    return hole.accepted() && IsLoss(hole) && hole.partition() == loss.partition() && hole.first_offset() <= loss.first_offset() &&
+           loss.end_offset() <= hole.end_offset();
+  });
+}
+
+std::string PendingText(const std::string& topic, const v1::CopyHole& loss, const std::string& place) {
+  return DescribeHole(loss) + (place.empty() ? "" : ": " + place + "; the partition continues once the file is restored") +
+         "; `flotilla mirror resolve --to DESTINATION --topics " + topic +
+         " --accept` skips these offsets, and `mirror run --skip-holes` all such";
+}
+
+std::vector<v1::CopyHole> HolesToInherit(const TopicPair& pair) {
+  const bool is_failback = pair.source_details && pair.source_details->copy().origin().cluster_id() == pair.sink_cluster_id;
+  std::vector<v1::CopyHole> holes = pair.source.holes;
+  if (is_failback) std::erase_if(holes, std::not_fn(IsLoss));
+  return holes;
 }
 
 void FillReadSince(const ByPartition& fresh, const ByPartition& ends, v1::CopyInfo* info) {
@@ -197,13 +214,7 @@ std::vector<v1::CopyHole> HolesBetween(v1::CopyHoleKind kind, const ByPartition&
   std::vector<v1::CopyHole> holes;
   for (size_t i = 0; i < to.size(); ++i) {
     if (ValueAt(from, i) >= to[i]) continue;
-    v1::CopyHole& hole = holes.emplace_back();
-    hole.set_kind(kind);
-    hole.set_partition(static_cast<int32_t>(i));
-    hole.set_first_offset(ValueAt(from, i));
-    hole.set_end_offset(to[i]);
-    hole.set_offset_count(to[i] - ValueAt(from, i));
-    hole.set_time_ms(now_ms);
+    holes.push_back(MakeHole(kind, static_cast<int32_t>(i), ValueAt(from, i), to[i], now_ms));
   }
   return holes;
 }
@@ -254,6 +265,13 @@ std::vector<std::string> RangesOnlyAtOldSite(const v1::CopyInfo& promoted, const
     if (hole.partition() < 0) ranges.push_back(DescribeHole(hole));
   }
   return ranges;
+}
+
+bool ClearUnknownLag(CopyStatus* status) {
+  if (!status->report().from_store() || status->lag_records() > 0) return false;
+  status->clear_lag_records();
+  status->clear_lag_ms();
+  return true;
 }
 
 int64_t LagMillis(const LagInput& input) {

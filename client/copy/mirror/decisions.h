@@ -75,8 +75,12 @@ std::string StoppedText(const std::string& topic, const v1::CopyHole& hole);
 void AddFoundHole(v1::CopyHole hole, bool compacted, v1::CopyInfo* info);
 // Accepts what can be accepted. Partitions with missed tombstones lose their `read_since_ms`, so that the mirror stores a new one.
 void AcceptHoles(v1::CopyInfo* info);
-// Where copying continues if a stored TRIMMED hole contains `end_offset`; else `end_offset`.
-int64_t SkipStoredHoles(const v1::CopyInfo& info, int32_t partition, int64_t end_offset);
+// Whether an operator has accepted this loss.
+bool IsAccepted(const v1::CopyInfo& info, const v1::CopyHole& loss);
+// A loss at which a partition waits, and how to resolve it. `place` may be empty.
+std::string PendingText(const std::string& topic, const v1::CopyHole& loss, const std::string& place);
+// The holes that a copy takes from its source. After a failover, the former primary takes only losses from the promoted copy.
+std::vector<v1::CopyHole> HolesToInherit(const TopicPair& pair);
 // Stores a `read_since_ms` for each partition of `fresh` that has none: `fresh`, unless the copy has records from an unchecked read.
 void FillReadSince(const ByPartition& fresh, const ByPartition& ends, v1::CopyInfo* info);
 // One hole of `kind` for each partition in which `from` is below `to`.
@@ -106,6 +110,8 @@ struct LagInput {
 };
 // An upper bound on the age of the oldest record that is not copied.
 int64_t LagMillis(const LagInput& input);
+// A copy that has all records of an object store may be any number behind the origin. Returns whether it has cleared the lag.
+bool ClearUnknownLag(CopyStatus* status);
 
 // --- Access
 

@@ -214,7 +214,7 @@ Error Mirror::OpenCopier(Entry& entry) {
   const auto last = link_.sink_site.ReadReport(*entry.sink);
   if (!last.ok()) return last.error().Prefixed("reading the status");
   const TopicStatus report = last->value_or(TopicStatus());
-  entry.copier = std::make_unique<TopicCopier>(link_, engine_, state_.copied, *entry.sink, report);
+  entry.copier = std::make_unique<TopicCopier>(link_, engine_, state_.copied, *entry.sink, report, options_.skips_losses);
   entry.offsets_time_ms = report.offsets_time_ms();
   entry.consumers = StoredConsumers(report, options_.groups);
   entry.reported_at.reset();
@@ -232,12 +232,15 @@ Error Mirror::CopyTopic(const TopicPair& pair, Entry& entry) {
     const v1::CopyHole* stored = FindStoppingHole(copier.topic().copy());
     const bool is_new = stored == nullptr || IsAcceptable(*stored);
     if (Error error = is_new ? copier.RecordHoles({recreated}, /*compacted=*/false) : Error(); !error.ok()) return error;
-  } else if (Error error = copier.Round(pair.source, *entry.sink); !error.ok()) {
+  } else if (Error error = copier.Round(pair.source, HolesToInherit(pair), *entry.sink); !error.ok()) {
     return error;
   }
   const std::string& name = pair.source.key.name;
   if (const v1::CopyHole* hole = FindStoppingHole(copier.topic().copy())) {
     SetState(name, entry, mirror::v1::COPY_STATE_STOPPED, StoppedText(name, *hole));
+  } else if (const std::vector<v1::CopyHole> pending = copier.PendingHoles(); !pending.empty()) {
+    const std::string place = link_.source.PlaceOf(pair.source.key, pending.front());
+    SetState(name, entry, mirror::v1::COPY_STATE_STOPPED, PendingText(name, pending.front(), place));
   } else {
     SetState(name, entry, mirror::v1::COPY_STATE_COPYING, "");
   }
@@ -391,13 +394,13 @@ Error Mirror::Report(bool current, bool all) {
     report.set_mirror(link_.host.name);
     report.set_state(entry.state);
     report.set_problem(entry.problem);
-    report.set_offsets_time_ms(entry.offsets_time_ms);
+    report.set_offsets_time_ms(link_.from_store() ? 0 : entry.offsets_time_ms);
     report.set_offsets_problem(offsets_problem_);
     if (entry.copier) StoreConsumers(entry.consumers, &report);
 
     // Without a copier, a report on a copy would erase what its own mirror has stored.
     if (!entry.sink || (!entry.copier && entry.sink->mode() == v1::TOPIC_MODE_COPY) || !error.ok()) continue;
-    const std::string problems = entry.problem + "\n" + offsets_problem_;
+    const std::string problems = entry.problem + "\n" + offsets_problem_ + (entry.offsets_time_ms == 0 ? "" : "\n");
     if (!all && entry.reported_at && now - *entry.reported_at < pause && problems == entry.reported_problems) continue;
     error = link_.sink_site.WriteReport(*entry.sink, report);
     if (!error.ok()) continue;
@@ -433,6 +436,7 @@ Error Mirror::CatchUp(Duration timeout, const Observer& observe) {
     for (const CopyStatus& topic : state_.topics) {
       if (topic.state() == mirror::v1::COPY_STATE_STOPPED) stopped.push_back(topic.topic());
       if (topic.state() == mirror::v1::COPY_STATE_COPYING && topic.report().caught_up_time_ms() < start_ms) caught_up = false;
+      if (!topic.report().pending_holes().empty() && state_.copied.offsets > offsets_before) caught_up = false;  // its other partitions
     }
     if (state_.error.ok() && (stopped.empty() ? state_.offsets_time_ms != 0 : caught_up)) {
       if (Error error = Report(/*current=*/true, /*all=*/true); !error.ok()) return error;

@@ -33,6 +33,8 @@ struct MirrorOptions {
   int32_t replication_factor = 0;
   // 0: no limit.
   uint64_t bytes_per_second = 0;
+  // A loss (holes.h) is stored and skipped. Otherwise its partition waits.
+  bool skips_losses = false;
 };
 
 // A mirror after a round.

@@ -326,6 +326,7 @@ std::string KnownLossText(const v1::Topic& topic, const std::optional<TopicStatu
     text += "no mirror has reported, so it is not known what is missing";
   } else {
     const ByPartition source_ends = ToVector(report->source_end_offsets());
+    if (report->from_store()) text += "the object store lacks an unknown number of the newest records, and all committed offsets; ";
     text += std::to_string(OffsetsBehind(ends, source_ends)) + " offsets are known to be missing; the source was last seen " +
             AgeText(report->source_time_ms(), now_ms) + ", and later records may be missing too; committed offsets " +
             (report->offsets_time_ms() == 0 ? "were never copied" : "are from " + AgeText(report->offsets_time_ms(), now_ms));

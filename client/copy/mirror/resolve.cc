@@ -12,12 +12,13 @@ Error NothingToResolve(const std::string& what) {
                "no " + what + " matches --topics; see `flotilla mirror status`");
 }
 
-Result<std::vector<v1::Topic>> ListMirroredTopics(Site& site, const std::vector<std::string>& patterns) {
+Result<std::vector<v1::Topic>> ListMirroredTopics(Site& site, const std::vector<std::string>& patterns, bool with_restored = false) {
   if (const auto id = site.sink().ClusterId(); !id.ok()) return id.error().Prefixed("destination");
   auto topics = site.sink().ListTopics(patterns);
   if (!topics.ok()) return topics;
-  std::erase_if(*topics,
-                [](const v1::Topic& topic) { return !topic.has_copy() || topic.copy().origin().kind() == v1::COPY_ORIGIN_KIND_BACKUP; });
+  std::erase_if(*topics, [with_restored](const v1::Topic& topic) {
+    return !topic.has_copy() || (!with_restored && topic.copy().origin().kind() == v1::COPY_ORIGIN_KIND_BACKUP);
+  });
   if (topics->empty()) return NothingToResolve("copy");
   return topics;
 }
@@ -70,10 +71,14 @@ Error ReplaceOldTopic(const Link& link, const TopicPair& pair) {
 }  // namespace
 
 Result<std::vector<std::string>> ResolveByAccepting(Site& site, const std::vector<std::string>& patterns, const Confirmation& confirm) {
-  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto topics, ListMirroredTopics(site, patterns));
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(auto topics, ListMirroredTopics(site, patterns, /*with_restored=*/true));
   std::vector<v1::Topic> chosen;
   std::string holes;
-  for (const v1::Topic& topic : topics) {
+  for (v1::Topic& topic : topics) {
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::optional<TopicStatus> report, site.ReadReport(topic));
+    for (int i = 0; report && topic.mode() == v1::TOPIC_MODE_COPY && i < report->pending_holes_size(); ++i) {
+      AddHole(report->pending_holes(i), topic.mutable_copy());
+    }
     const std::string& name = topic.topic().name();
     const v1::CopyHole* stopping = FindStoppingHole(topic.copy());
     if (stopping != nullptr && !IsAcceptable(*stopping) && !topic.copy().has_promotion()) {

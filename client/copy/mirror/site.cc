@@ -6,6 +6,7 @@
 
 #include "client/copy/clusters.h"
 #include "client/copy/flotilla/flotilla_calls.h"
+#include "client/copy/holes.h"
 #include "flotilla/v1/consume.pb.h"
 #include "flotilla/v1/transaction.pb.h"
 
@@ -204,6 +205,7 @@ Result<v1::Topic> CreateCopyOf(const Link& link, const TopicPair& pair, int32_t 
   v1::CopyInfo info;
   *info.mutable_origin() = pair.origin;
   info.set_start_time_ms(link.host.clock.WallMillis());
+  InheritHoles(HolesToInherit(pair), &info);
   const auto offsets = link.source.ListOffsets(pair.source);
   if (!offsets.ok()) return offsets.error().Prefixed("source");
   for (const PartitionOffsets& partition : *offsets) info.add_start_offsets(partition.log_start_offset);

@@ -25,6 +25,7 @@ Error MeasureLag(Site& site, const v1::Topic& topic, const std::optional<ByParti
     input.last_append_times_ms[i] = last.value_or(RecordMark()).append_timestamp_ms;
   }
   status->set_lag_records(OffsetsBehind(input.ends, input.source_ends));
+  if (ClearUnknownLag(status)) return {};
   const int64_t age_ms = now_ms - report.source_time_ms();
   const bool outdated = !source_ends && (status->state() != mirror::v1::COPY_STATE_COPYING || age_ms > kLagOutdatedAfterMs);
   status->set_lag_ms(std::max(LagMillis(input), outdated ? age_ms : 0));
@@ -73,7 +74,11 @@ std::optional<CopyStatus> ClassifyTopic(const v1::Topic& topic, const std::optio
     return in_state(mirror::v1::COPY_STATE_STOPPED, StoppedText(status.topic(), *hole));
   }
   if (!fresh) return in_state(mirror::v1::COPY_STATE_STALE, "no mirror has reported recently; start `flotilla mirror run`");
-  if (report->state() == mirror::v1::COPY_STATE_STOPPED) {
+  if (report->offsets_time_ms() == 0 && !report->from_store() && report->offsets_problem().empty()) {
+    status.mutable_report()->set_offsets_problem("not copied yet; they follow the records that the source had when the mirror started");
+  }
+  const auto is_accepted = [&topic](const v1::CopyHole& hole) { return IsAccepted(topic.copy(), hole); };
+  if (report->state() == mirror::v1::COPY_STATE_STOPPED && std::ranges::all_of(report->pending_holes(), is_accepted)) {
     return in_state(mirror::v1::COPY_STATE_STALE, "it was stopped, and no mirror has continued yet");
   }
   return in_state(report->state(), report->problem());
@@ -86,6 +91,13 @@ bool NeedsAttention(const CopyStatus& status) {
   const auto& holes = status.copy().holes();
   return !settled || offsets_fail ||
          std::any_of(holes.begin(), holes.end(), [](const v1::CopyHole& hole) { return !hole.accepted() && IsAcceptable(hole); });
+}
+
+Account AccountOf(const std::vector<CopyStatus>& topics, Account account) {
+  for (const CopyStatus& status : topics) {
+    for (const v1::CopyHole& hole : status.copy().holes()) account.AddHole(status.topic(), hole);
+  }
+  return account;
 }
 
 Result<std::vector<CopyStatus>> ReadStatus(Site& site, const std::vector<std::string>& patterns, const Clock& clock) {
@@ -117,7 +129,7 @@ Result<std::vector<CopyStatus>> ReadStatus(const Link& link, const std::vector<s
     if (!found->has_value() && patterns.empty()) continue;
     CopyStatus& status = all.emplace_back(found->value_or(CopyStatus()));
     status.set_topic(pair.source.key.name);
-    if (action == TopicAction::kCopy && status.report().offsets_problem().empty()) {
+    if (action == TopicAction::kCopy && (status.report().offsets_problem().empty() || status.report().offsets_time_ms() == 0)) {
       const Error hidden = CheckNoConsumerIsHidden(link, *pair.sink, status.report(), {});
       if (!hidden.ok()) status.mutable_report()->set_offsets_problem(std::string(hidden.message()));
     }

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "client/copy/account.h"
 #include "client/copy/mirror/site.h"
 
 namespace flotilla::copy {
@@ -19,6 +20,8 @@ inline constexpr int64_t kLagOutdatedAfterMs = 5'000;
 std::optional<CopyStatus> ClassifyTopic(const v1::Topic& topic, const std::optional<TopicStatus>& report, int64_t now_ms);
 // Whether an operator has to act.
 bool NeedsAttention(const CopyStatus& status);
+// `account` with the holes of these copies.
+Account AccountOf(const std::vector<CopyStatus>& topics, Account account = {});
 
 // The copies that match. The lag is against the source's high watermarks in the mirror's last report.
 Result<std::vector<CopyStatus>> ReadStatus(Site& site, const std::vector<std::string>& patterns, const Clock& clock);

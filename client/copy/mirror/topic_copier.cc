@@ -15,6 +15,8 @@ constexpr size_t kUnreachedWatermarksMax = 64;
 constexpr int64_t kKafkaTombstoneGraceMs = 90'000;
 // Kafka keeps a record as long as the newest one of its segment. So in a copy, retention must not count from a much older timestamp.
 constexpr int64_t kKafkaAppendAgeMsMax = 3'600'000;
+// Each attempt may download a damaged object again.
+constexpr Duration kPendingHoleRetryAfter = std::chrono::seconds(5);
 
 std::optional<int64_t> NumericSetting(const SourceTopic& topic, const std::string& name) {
   const auto setting = topic.config.find(name);
@@ -28,10 +30,11 @@ int64_t AppendAgeMaxOf(const SourceTopic& topic) {
 
 }  // namespace
 
-TopicCopier::TopicCopier(const Link& link, Engine& engine, CopiedAmount& copied, v1::Topic copy, const TopicStatus& last)
+TopicCopier::TopicCopier(const Link& link, Engine& engine, CopiedAmount& copied, v1::Topic copy, const TopicStatus& last, bool skips_losses)
     : link_(link),
       engine_(engine),
       copied_(copied),
+      skips_losses_(skips_losses),
       topic_(std::move(copy)),
       harmless_recovery_times_ms_(ToVector(last.harmless_recovery_times_ms())),
       inherited_config_(last.inherited_config().begin(), last.inherited_config().end()),
@@ -44,7 +47,7 @@ bool TopicCopier::Serves(const v1::Topic& listed) const {
   return KeyOf(listed) == KeyOf(topic_) && listed.mode_epoch() == topic_.mode_epoch();
 }
 
-Error TopicCopier::Round(const SourceTopic& source, const v1::Topic& listed) {
+Error TopicCopier::Round(const SourceTopic& source, const std::vector<v1::CopyHole>& inherited, const v1::Topic& listed) {
   latest_is_of_this_round_ = false;
   read_since_is_of_this_round_ = false;
   inherited_config_ = source.inherited_config;
@@ -52,6 +55,7 @@ Error TopicCopier::Round(const SourceTopic& source, const v1::Topic& listed) {
   ReadProgress();
   Error failure;
   if (Error error = EndFinishedJobs(IsCompacted(source), &failure); !error.ok()) return error;
+  if (Error error = FollowHoles(inherited); !error.ok()) return error;
   if (!stopped()) {
     // A setting that the sink rejects must not keep records from being copied.
     if (Error error = FollowSettings(source); failure.ok()) failure = error;
@@ -94,6 +98,22 @@ Error TopicCopier::FollowSettings(const SourceTopic& source) {
   return {};
 }
 
+Error TopicCopier::FollowHoles(const std::vector<v1::CopyHole>& inherited) {
+  if (v1::CopyInfo info = topic_.copy(); !InheritHoles(inherited, &info)) return {};
+  const auto changed = link_.sink_site.SetMode(topic_, v1::TOPIC_MODE_COPY, [&](v1::CopyInfo* info) { InheritHoles(inherited, info); });
+  if (!changed.ok()) return changed.error().Prefixed("storing the source's holes");
+  topic_ = *changed;
+  return {};
+}
+
+std::vector<v1::CopyHole> TopicCopier::PendingHoles() const {
+  std::vector<v1::CopyHole> holes;
+  for (const PartitionJob& job : jobs_) {
+    if (job.pending) holes.push_back(*job.pending);
+  }
+  return holes;
+}
+
 void TopicCopier::ReadProgress() {
   for (size_t i = 0; i < jobs_.size(); ++i) {
     PartitionJob& job = jobs_[i];
@@ -104,6 +124,7 @@ void TopicCopier::ReadProgress() {
     const int64_t end = progress.end_offset.value_or(ends_[i]);  // it falls after an unsafe recovery of the sink
     copied_.offsets += std::max<int64_t>(0, end - ends_[i]);
     ends_[i] = end;
+    if (job.pending && end > job.pending->first_offset()) job.pending.reset();
     last_append_times_ms_[i] = std::max(last_append_times_ms_[i], progress.append_timestamp_ms);
     job.progress = std::move(progress);
   }
@@ -113,16 +134,20 @@ void TopicCopier::ReadProgress() {
 Error TopicCopier::EndFinishedJobs(bool compacted, Error* failure) {
   std::vector<v1::CopyHole> holes;
   for (size_t i = 0; i < jobs_.size(); ++i) {
-    if (!jobs_[i].id || jobs_[i].progress.state != JobState::kHole) continue;
-    holes.push_back(jobs_[i].progress.hole);
-    holes.back().set_partition(static_cast<int32_t>(i));
+    PartitionJob& job = jobs_[i];
+    if (!job.id || job.progress.state != JobState::kHole) continue;
+    v1::CopyHole& hole = job.progress.hole;
+    hole.set_partition(static_cast<int32_t>(i));
+    job.pending = IsLoss(hole) && !skips_losses_ ? std::optional(hole) : std::nullopt;
+    job.retry_at = link_.host.clock.Now() + kPendingHoleRetryAfter;
+    if (!job.pending) holes.push_back(hole);
   }
   if (Error error = RecordHoles(holes, compacted); !error.ok()) return error;
   for (size_t i = 0; i < jobs_.size(); ++i) {
     PartitionJob& job = jobs_[i];
     if (!job.id || job.progress.state == JobState::kRunning) continue;
     if (job.progress.state == JobState::kFailed) *failure = job.progress.error.Prefixed("partition " + std::to_string(i));
-    else if (job.progress.hole.kind() == v1::COPY_HOLE_KIND_TRIMMED) job.trimmed = job.progress.hole;
+    else if (IsSkippable(job.progress.hole) && !job.pending) job.skipped = job.progress.hole;
     RemoveJob(job);
   }
   return {};
@@ -139,7 +164,7 @@ Error TopicCopier::RecordHoles(const std::vector<v1::CopyHole>& holes, bool comp
   topic_ = *changed;
   for (const v1::CopyHole& hole : dated) {
     // The other kinds stop the topic, which is logged with its state.
-    if (hole.kind() == v1::COPY_HOLE_KIND_TRIMMED) link_.host.log("hole topic=" + topic_.topic().name() + ": " + DescribeHole(hole));
+    if (IsSkippable(hole)) link_.host.log("hole topic=" + topic_.topic().name() + ": " + DescribeHole(hole));
   }
   return {};
 }
@@ -255,7 +280,11 @@ Error TopicCopier::StartJobs(const SourceTopic& source) {
     PartitionJob& job = jobs_[i];
     const auto partition = static_cast<int32_t>(i);
     if (job.read_since_ms != ValueAt(read_since, i) || job.compacted != IsCompacted(source)) RemoveJob(job);
-    if (job.id) continue;
+    if (job.pending && IsAccepted(topic_.copy(), *job.pending)) {
+      RemoveJob(job);
+      job.skipped = *std::exchange(job.pending, std::nullopt);
+    }
+    if (job.id || (job.pending && link_.host.clock.Now() < job.retry_at)) continue;
     job.compacted = IsCompacted(source);
     DivergenceCheck check{.by_content = link_.source_site == nullptr, .compacted = job.compacted};
     if (ends_[i] > 0) {
@@ -265,16 +294,15 @@ Error TopicCopier::StartJobs(const SourceTopic& source) {
       last_append_times_ms_[i] = last->value_or(RecordMark()).append_timestamp_ms;
     }
     job.read_since_ms = ValueAt(read_since, i);
-    int64_t after_holes = SkipStoredHoles(topic_.copy(), partition, ends_[i]);
-    if (job.trimmed.first_offset() <= ends_[i]) after_holes = std::max(after_holes, job.trimmed.end_offset());
+    // Only what the source has just reported is skipped. A stored hole may be merged with others, or inherited.
     job.id = engine_.Start({.from = {.topic = source.key,
                                      .partition = partition,
                                      .read_since_ms = job.read_since_ms,
                                      .append_time_min_ms = last_append_times_ms_[i],
                                      .append_age_ms_max = AppendAgeMaxOf(source)},
                             .to = {.topic = KeyOf(topic_), .partition = partition, .mode_epoch = topic_.mode_epoch()},
-                            .skip_from_offset = ends_[i],
-                            .skip_to_offset = after_holes,
+                            .skip_from_offset = job.skipped.first_offset(),
+                            .skip_to_offset = job.skipped.end_offset(),
                             .check = check});
   }
   has_started_jobs_ = true;
@@ -328,6 +356,8 @@ void TopicCopier::Describe(bool current, CopyStatus* status) const {
   report.set_caught_up_time_ms(caught_up_.time_ms);
   report.mutable_harmless_recovery_times_ms()->Assign(harmless_recovery_times_ms_.begin(), harmless_recovery_times_ms_.end());
   report.mutable_inherited_config()->Assign(inherited_config_.begin(), inherited_config_.end());
+  for (const v1::CopyHole& hole : PendingHoles()) *report.add_pending_holes() = hole;
+  report.set_from_store(link_.from_store());
 
   const int64_t now_ms = link_.host.clock.WallMillis();
   const int64_t start_time_ms = topic_.copy().start_time_ms();
@@ -335,6 +365,7 @@ void TopicCopier::Describe(bool current, CopyStatus* status) const {
   if (ends_.empty()) return;
   status->mutable_end_offsets()->Assign(ends_.begin(), ends_.end());
   status->set_lag_records(OffsetsBehind(ends_, latest_.ends));
+  if (ClearUnknownLag(status)) return;
   if (!current || !latest_is_of_this_round_) return;
   status->set_lag_ms(LagMillis({.ends = ends_,
                                 .source_ends = latest_.ends,

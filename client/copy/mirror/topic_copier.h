@@ -23,19 +23,21 @@ struct CopiedAmount {
 class TopicCopier {
  public:
   // `link`, `engine` and `copied` outlive it. It adds to `copied`. `last` is the stored report, or an empty one.
-  TopicCopier(const Link& link, Engine& engine, CopiedAmount& copied, v1::Topic copy, const TopicStatus& last);
+  TopicCopier(const Link& link, Engine& engine, CopiedAmount& copied, v1::Topic copy, const TopicStatus& last, bool skips_losses);
   ~TopicCopier();
   TopicCopier(const TopicCopier&) = delete;
   TopicCopier& operator=(const TopicCopier&) = delete;
 
   bool Serves(const v1::Topic& listed) const;
   // One round. Afterwards topic() may have a hole that stops it. Running jobs continue after an error.
-  Error Round(const SourceTopic& source, const v1::Topic& listed);
+  Error Round(const SourceTopic& source, const std::vector<v1::CopyHole>& inherited, const v1::Topic& listed);
   // Stores the holes, and logs them.
   Error RecordHoles(const std::vector<v1::CopyHole>& holes, bool compacted);
   void StopJobs();
 
   const v1::Topic& topic() const { return topic_; }
+  // The losses at which partitions wait. They are not stored, because the source may still get the records.
+  std::vector<v1::CopyHole> PendingHoles() const;
   // Absent: the last round could not read the source's high watermarks, or the topic is stopped.
   std::optional<CopyPosition> position() const;
   // Sets the offsets, the lag and the times. `current`: the last round has just ended.
@@ -46,7 +48,9 @@ class TopicCopier {
     std::optional<JobId> id;
     int64_t read_since_ms = 0;
     bool compacted = false;
-    v1::CopyHole trimmed;  // the last that was stored; a long list of holes merges it with others
+    v1::CopyHole skipped;  // the last that the job has found, and that is stored; a long list of holes merges it with others
+    std::optional<v1::CopyHole> pending;
+    MonotonicTime retry_at;  // with `pending`
     JobProgress progress;
   };
   struct Watermarks {
@@ -55,6 +59,7 @@ class TopicCopier {
   };
 
   Error FollowSettings(const SourceTopic& source);
+  Error FollowHoles(const std::vector<v1::CopyHole>& inherited);
   void ReadProgress();
   Error EndFinishedJobs(bool compacted, Error* failure);
   Error ReadSinkEnds();
@@ -72,6 +77,7 @@ class TopicCopier {
   const Link& link_;
   Engine& engine_;
   CopiedAmount& copied_;
+  const bool skips_losses_;
   v1::Topic topic_;
   std::optional<SourceTopic> followed_;
   int64_t followed_config_version_ = 0;

@@ -1,11 +1,14 @@
-// What an object store has of a cluster's tiered topics, from a listing and the newest footers. It needs no running cluster.
+// What an object store has of a cluster's tiered topics, from a listing, the descriptions and the newest footers. It needs no running
+// cluster.
 #pragma once
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <string>
 #include <vector>
 
+#include "client/copy/account.h"
 #include "client/copy/chunk.h"
 #include "storage/tier/partition_objects.h"
 #include "storage/tier/stored_log.h"
@@ -16,27 +19,37 @@ using tier::LogPiece;
 using tier::StoredLog;
 using tier::StoredObject;
 
+inline int64_t SignedOffset(Offset offset) { return static_cast<int64_t>(offset.value()); }
+
 struct StoredTopic {
   std::string id;
   tier::TopicDescription description;
+  bool deleted = false;
+  std::vector<v1::CopyHole> holes = {};  // of the topic itself, which is or was a copy
   int64_t last_append_ms = 0;
   std::vector<StoredLog> partitions;
+  std::vector<std::string> losses = {};  // that no range of offsets names
 };
 
 struct TierCatalog {
   std::string cluster_id;
-  // By name. Of several topics with one name, the one that was written last.
+  // By name. Of several topics with one name, the others than the current one are "NAME.ID", with the first 8 digits of their ids.
   std::map<std::string, StoredTopic> topics = {};
-  // Why topics are left out: none of their newest footers is readable.
+  // Why topics are left out: nothing that names them is readable.
   std::vector<std::string> unreadable = {};
 
-  // For people: the offsets that the matching topics have lost, and `unreadable`.
-  std::vector<std::string> Damage(const std::vector<std::string>& patterns) const;
+  // The names that match. The former name of a topic matches too, unless the topic is known to be deleted.
+  std::vector<std::string> Select(const std::vector<std::string>& patterns) const;
+  // With the losses of those topics that no reader would find.
+  Account NewAccount(const std::vector<std::string>& patterns) const;
+  // The same, with the holes that the listing shows.
+  Account AccountOfListing(const std::vector<std::string>& patterns) const;
 };
 
 struct ClusterChoice {
-  std::string cluster_id = {};  // empty: the only one with objects
-  std::string excluded = {};    // unless it is the only one
+  std::string cluster_id = {};        // empty: the only one with objects
+  std::string excluded = {};          // unless it is the only one
+  std::optional<Term> term_max = {};  // later objects are ignored, which shows the history that they have replaced
 };
 
 // One thread at a time.
@@ -52,6 +65,7 @@ class CatalogReader {
   struct Listed {
     std::vector<StoredObject> objects;
     Offset deleted_before;
+    objects::ObjectInfo description;  // the current one; without a name if there is none
   };
   using ListedTopic = std::map<uint32_t, Listed>;
   using ListedCluster = std::map<std::string, ListedTopic>;
@@ -66,11 +80,17 @@ class CatalogReader {
   Result<TierCatalog> ReadOnce();
   Result<ListedCluster> List();
   Error AddTopic(const std::string& id, const ListedTopic& listed, TierCatalog* catalog);
+  // Absent: the partition has none, or its leader has just replaced it. A damaged one is a loss of `topic`.
+  Result<std::optional<tier::StoredDescription>> ReadDescription(const objects::ObjectInfo& object, StoredTopic* topic);
   flotilla::Result<Newest> ReadNewest(const std::string& folder, const std::vector<StoredObject>& objects);
 
   objects::Store& store_;
   ClusterChoice choice_;
   std::map<std::string, Newest> newest_;  // by folder
+  // By name, of this listing and of the previous one.
+  std::map<std::string, tier::StoredDescription> descriptions_;
+  std::map<std::string, tier::StoredDescription> earlier_descriptions_;
+  bool outdated_ = false;  // an object of the listing is gone
 };
 
 }  // namespace flotilla::copy

@@ -7,7 +7,7 @@
 
 #include "client/copy/backup/errors.h"
 #include "client/copy/backup/object_store.h"
-#include "client/copy/patterns.h"
+#include "client/copy/holes.h"
 #include "storage/kafka/records.h"
 
 namespace flotilla::copy {
@@ -18,8 +18,6 @@ constexpr uint64_t kPieceReadBytes = uint64_t{8} << 20;
 constexpr Duration kStoreListingPauseMin = std::chrono::seconds(2);
 constexpr int kStoreListingPauseFactor = 20;
 constexpr Duration kStoreReadRetryAfter = std::chrono::seconds(1);
-
-int64_t SignedOffset(Offset offset) { return static_cast<int64_t>(offset.value()); }
 
 // The footer's decoder has verified the header.
 Batch BatchOfEntry(const storage::Entry& entry) {
@@ -42,13 +40,12 @@ Result<Batch> WithoutKafkaCodec(Batch batch) {
   return WithRecords(std::move(batch), *records, client::Codec::kLz4);
 }
 
-}  // namespace
-
-Result<Chunk> ReadPiece(const tier::PartitionObjects& objects, const LogPiece& piece, const tier::Footer& footer, Offset offset) {
+// The next committed records of a piece, from `offset` on, with one request. `footer` is that of its object. OBJECT_DAMAGED, STORE_FAILED.
+Result<Chunk> ReadPiece(const tier::PartitionObjects& objects, const LogPiece& piece, const tier::Footer& footer, Offset offset,
+                        uint64_t bytes_max) {
   const auto first = tier::FirstEndingAfter(footer.blocks, offset);
   auto end = first + 1;
-  while (end != footer.blocks.end() && end->extent.first < piece.end && end->position + end->size - first->position <= kPieceReadBytes)
-    ++end;
+  while (end != footer.blocks.end() && end->extent.first < piece.end && end->position + end->size - first->position <= bytes_max) ++end;
   flotilla::Result<std::vector<storage::Entry>> entries = objects.ReadBlocks(piece.object.id, {first, end});
   if (!entries.ok()) return ErrorOfStore(entries.status());
   tier::HideAborted(footer.aborted, *entries);
@@ -62,6 +59,26 @@ Result<Chunk> ReadPiece(const tier::PartitionObjects& objects, const LogPiece& p
   const int64_t end_offset = std::min(chunk.end_offset, SignedOffset(piece.end));
   return SliceChunk(std::move(chunk), SignedOffset(offset), end_offset);
 }
+
+// The first piece that ends after `offset`.
+auto PieceAt(const StoredLog& log, Offset offset) {
+  return std::ranges::partition_point(log.pieces, [offset](const LogPiece& one) { return one.end <= offset; });
+}
+
+// Why a listed object cannot be read. Retention deletes objects meanwhile, and first writes down how far.
+Result<v1::CopyHoleKind> KindOfDamage(objects::Store& store, const StoredLog& log, const LogPiece& piece) {
+  const auto listed = store.List(log.folder, objects::kAllObjects);
+  if (!listed.ok()) return ErrorOfStore(listed.status());
+  v1::CopyHoleKind kind = v1::COPY_HOLE_KIND_MISSING;
+  for (const objects::ObjectInfo& info : *listed) {
+    const std::string file = info.name.substr(log.folder.size());
+    if (tier::ParseStartFileName(file).value_or(Offset{}) >= piece.end) return v1::COPY_HOLE_KIND_TRIMMED;
+    if (file == tier::FileName(piece.object.id)) kind = v1::COPY_HOLE_KIND_DAMAGED;
+  }
+  return kind;
+}
+
+}  // namespace
 
 class TierSource::StoreReader final : public Reader {
  public:
@@ -103,26 +120,41 @@ class TierSource::StoreReader final : public Reader {
     if (number >= (*topic)->partitions.size() || cursor.offset >= (*topic)->partitions[number].end) return std::nullopt;
     const StoredLog& log = (*topic)->partitions[number];
     ReadEvent event{.source_end_offset = SignedOffset(log.end)};
-    const auto piece = std::ranges::partition_point(log.pieces, [&cursor](const LogPiece& one) { return one.end <= cursor.offset; });
-    if (piece == log.pieces.end() || piece->first > cursor.offset) {
-      v1::CopyHole& hole = event.hole.emplace();
-      hole.set_kind(v1::COPY_HOLE_KIND_TRIMMED);
-      hole.set_partition(cursor.from.partition);
-      hole.set_first_offset(SignedOffset(cursor.offset));
-      hole.set_end_offset(SignedOffset(piece == log.pieces.end() ? log.end : piece->first));
+    const auto piece = PieceAt(log, cursor.offset);
+    const auto hole_until = [&](v1::CopyHoleKind kind, Offset end) {
+      event.hole = MakeHole(kind, cursor.from.partition, SignedOffset(cursor.offset), SignedOffset(end));
       return event;
+    };
+    if (cursor.offset < log.start) return hole_until(v1::COPY_HOLE_KIND_TRIMMED, log.start);
+    if (piece == log.pieces.end() || piece->first > cursor.offset) {
+      return hole_until(v1::COPY_HOLE_KIND_MISSING, piece == log.pieces.end() ? log.end : piece->first);
     }
-    const tier::PartitionObjects objects(source_.store_, log.folder);
-    if (!cursor.footer || cursor.footer->object != piece->object.id) {
-      flotilla::Result<tier::Footer> footer = objects.ReadFooter(piece->object.id, piece->object.size_bytes);
-      if (!footer.ok()) return ReadEvent{.error = ErrorOfStore(footer.status())};
-      cursor.footer = *std::move(footer);
+    Result<Chunk> chunk = ReadChunk(cursor, log, *piece);
+    if (chunk.error().code() == client::ErrorCode::kDataLoss) {
+      const Result<v1::CopyHoleKind> kind = KindOfDamage(source_.store_, log, *piece);
+      if (!kind.ok()) return ReadEvent{.error = kind.error()};
+      const bool one_block = cursor.footer && *kind == v1::COPY_HOLE_KIND_DAMAGED;
+      return hole_until(
+          *kind, one_block ? std::min(piece->end, tier::FirstEndingAfter(cursor.footer->blocks, cursor.offset)->extent.end) : piece->end);
     }
-    Result<Chunk> chunk = ReadPiece(objects, *piece, *cursor.footer, cursor.offset);
     if (!chunk.ok()) return ReadEvent{.error = chunk.error()};
     cursor.offset = Offset{static_cast<uint64_t>(chunk->end_offset)};
     event.chunk = *std::move(chunk);
     return event;
+  }
+
+  // After damage it reads one block, so that the others are not lost with it. The cursor has no footer if that is unreadable.
+  Result<Chunk> ReadChunk(Cursor& cursor, const StoredLog& log, const LogPiece& piece) const {
+    const tier::PartitionObjects objects(source_.store_, log.folder);
+    if (!cursor.footer || cursor.footer->object != piece.object.id) {
+      cursor.footer.reset();
+      flotilla::Result<tier::Footer> footer = objects.ReadFooter(piece.object.id, piece.object.size_bytes);
+      if (!footer.ok()) return ErrorOfStore(footer.status());
+      cursor.footer = *std::move(footer);
+    }
+    Result<Chunk> chunk = ReadPiece(objects, piece, *cursor.footer, cursor.offset, kPieceReadBytes);
+    return chunk.error().code() == client::ErrorCode::kDataLoss ? ReadPiece(objects, piece, *cursor.footer, cursor.offset, 0)
+                                                                : std::move(chunk);
   }
 
   const TierSource& source_;
@@ -130,6 +162,15 @@ class TierSource::StoreReader final : public Reader {
   CursorId served_last_ = 0;
   MonotonicTime retry_at_ = MonotonicTime::min();
 };
+
+std::string TierSource::PlaceOf(const TopicKey& topic, const v1::CopyHole& hole) const {
+  const Result<std::shared_ptr<const StoredTopic>> stored = Find(topic);
+  if (!stored.ok() || !IsLoss(hole)) return {};
+  const StoredLog& log = (*stored)->partitions.at(static_cast<size_t>(hole.partition()));
+  const Offset first{static_cast<uint64_t>(hole.first_offset())};
+  const auto piece = PieceAt(log, first);
+  return log.folder + (piece == log.pieces.end() || piece->first > first ? "" : tier::FileName(piece->object.id));
+}
 
 std::unique_ptr<Reader> TierSource::NewReader() { return std::make_unique<StoreReader>(*this); }
 
@@ -165,12 +206,14 @@ Result<std::string> TierSource::ClusterId() {
 Result<std::vector<SourceTopic>> TierSource::ListTopics(const std::vector<std::string>& patterns) {
   FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto catalog, Catalog());
   std::vector<SourceTopic> topics;
-  for (const auto& [name, stored] : catalog->topics) {
-    if (!MatchesAny(patterns, name)) continue;
+  for (const std::string& name : catalog->Select(patterns)) {
+    const StoredTopic& stored = catalog->topics.at(name);
+    if (!for_restore_ && (stored.deleted || name != stored.description.name)) continue;
     SourceTopic topic{.key = {.name = name, .id = stored.id},
                       .partition_count = static_cast<int32_t>(stored.partitions.size()),
                       .replication_factor = static_cast<int32_t>(stored.description.replication_factor),
-                      .config = stored.description.settings};
+                      .config = stored.description.settings,
+                      .holes = stored.holes};
     topic.config["cleanup"] = "delete";  // whatever the destination's default
     if (for_restore_) topic.config["retention_ms"] = topic.config["retention_bytes"] = "-1";
     topics.push_back(std::move(topic));
@@ -195,6 +238,7 @@ Result<std::vector<int64_t>> TierSource::OffsetsAtTime(const SourceTopic& topic,
     Offset older_before = log.start;
     for (auto piece = log.pieces.begin(); piece != log.pieces.end() && piece->first == older_before; ++piece) {
       const auto footer = tier::PartitionObjects(store_, log.folder).ReadFooter(piece->object.id, piece->object.size_bytes);
+      if (footer.status().reason() == Reason::kObjectDamaged) break;  // the reader reports it
       if (!footer.ok()) return ErrorOfStore(footer.status());
       for (auto block = tier::FirstEndingAfter(footer->blocks, older_before);
            block != footer->blocks.end() && block->extent.max_timestamp_ms < timestamp_ms; ++block) {

@@ -12,7 +12,8 @@ namespace flotilla::copy {
 
 struct TierSourceOptions {
   ClusterChoice cluster = {};
-  // For a restore: the store is listed once, and topics have no retention limit, which could delete what is restored.
+  // For a restore: the store is listed once, and topics have no retention limit, which could delete what is restored. Otherwise only the
+  // current topics are listed.
   bool for_restore = false;
 };
 
@@ -42,6 +43,7 @@ class TierSource final : public Source {
   }
   Result<AccessExport> ExportAccess(const std::string& known_fingerprint) override;
   Error VisitKeys(const std::function<Error(const v1::KeyValue&)>& /*visit*/) override { return {}; }
+  std::string PlaceOf(const TopicKey& topic, const v1::CopyHole& hole) const override;
   std::unique_ptr<Reader> NewReader() override;
 
  private:
@@ -59,8 +61,5 @@ class TierSource final : public Source {
   mutable std::mutex mutex_;
   std::shared_ptr<const TierCatalog> catalog_;
 };
-
-// The next committed records of a piece, from `offset` on, with one request. `footer` is that of its object. OBJECT_DAMAGED, STORE_FAILED.
-Result<Chunk> ReadPiece(const tier::PartitionObjects& objects, const LogPiece& piece, const tier::Footer& footer, Offset offset);
 
 }  // namespace flotilla::copy

@@ -1,57 +1,99 @@
 #include "client/copy/tier/tier_verify.h"
 
 #include <algorithm>
+#include <array>
+#include <map>
+#include <set>
 
 #include "client/copy/backup/object_store.h"
+#include "client/copy/export/export.h"
 #include "client/copy/patterns.h"
-#include "client/copy/tier/tier_source.h"
 
 namespace flotilla::copy {
 namespace {
 
-Error VerifyPiece(const tier::PartitionObjects& objects, const LogPiece& piece, const BackupObserver& observer) {
-  const flotilla::Result<tier::Footer> footer = objects.ReadFooter(piece.object.id, piece.object.size_bytes);
-  if (!footer.ok()) return ErrorOfStore(footer.status());
-  for (Offset offset = piece.first; offset < piece.end;) {
-    if (Error error = observer.CheckInterrupt(); !error.ok()) return error;
-    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const Chunk chunk, ReadPiece(objects, piece, *footer, offset));
-    offset = Offset{static_cast<uint64_t>(chunk.end_offset)};
+// Of the entry that has `offset`.
+flotilla::Result<uint32_t> ChecksumAt(const tier::PartitionObjects& objects, const StoredObject& object, Offset offset) {
+  FLOTILLA_ASSIGN_OR_RETURN(const tier::Footer footer, objects.ReadFooter(object.id, object.size_bytes));
+  const auto block = tier::FirstEndingAfter(footer.blocks, offset);
+  FLOTILLA_ASSIGN_OR_RETURN(const std::vector<storage::Entry> entries, objects.ReadBlocks(object.id, {block, block + 1}));
+  return std::ranges::partition_point(entries, [offset](const auto& entry) { return entry.header.end_offset() <= offset; })
+      ->header.checksum;
+}
+
+// After a rollback or an unsafe recovery, a partition uploads other records at the same offsets. As in Raft, a log that has an object's
+// last batch has all its batches.
+Result<bool> IsOfReplacedHistory(objects::Store& store, const StoredLog& log, const StoredObject& object) {
+  if (object.id.end <= log.start) return false;
+  if (object.id.end > log.end) return true;
+  const Offset last{object.id.end.value() - 1};
+  const auto piece = std::ranges::find_if(log.pieces, [last](const LogPiece& one) { return one.first <= last && last < one.end; });
+  if (piece == log.pieces.end()) return true;
+  if (piece->object.id.term <= object.id.term) return false;
+  const tier::PartitionObjects objects(store, log.folder);
+  const std::array checksums = {ChecksumAt(objects, object, last), ChecksumAt(objects, piece->object, last)};
+  for (const flotilla::Result<uint32_t>& checksum : checksums) {
+    if (checksum.status().reason() == Reason::kObjectDamaged) return false;
+    if (!checksum.ok()) return ErrorOfStore(checksum.status());
+  }
+  return *checksums[0] != *checksums[1];
+}
+
+Error FindReplacedRecords(objects::Store& store, const std::string& partition, const StoredLog& log, Account& account) {
+  std::vector<StoredObject> hidden = log.unused;
+  for (const LogPiece& piece : log.pieces) {
+    if (piece.end < piece.object.id.end) hidden.push_back(piece.object);
+  }
+  for (const StoredObject& object : hidden) {
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const bool replaced, IsOfReplacedHistory(store, log, object));
+    if (!replaced) continue;
+    account.AddLoss(partition + ": a later history has replaced records of " + log.folder + tier::FileName(object.id) +
+                    "; save them with `flotilla export --from PLACE --max-epoch " + std::to_string(object.id.term.value()) +
+                    "`, and then delete the object");
   }
   return {};
 }
 
-// Retention deletes objects while a running cluster's store is verified. It first writes down how far.
-bool HasExpired(objects::Store& store, const StoredLog& log, const LogPiece& piece) {
-  const auto listed = store.List(log.folder, objects::kAllObjects);
-  return listed.ok() && std::ranges::any_of(*listed, [&](const objects::ObjectInfo& info) {
-           return tier::ParseStartFileName(info.name.substr(log.folder.size())).value_or(Offset{}) >= piece.end;
-         });
+void DeclareUploads(const TierCatalog& catalog, const TierVerifyOptions& options, Account& account) {
+  std::map<std::string, std::string> names;  // by id
+  for (const std::string& name : catalog.Select(options.topics)) names[catalog.topics.at(name).id] = name;
+  std::set<std::string> absent;
+  for (const v1::PartitionDetails& details : options.of_cluster) {
+    const auto stored = names.find(details.topic().topic_id());
+    if (stored == names.end() && !MatchesAny(options.topics, details.topic().name())) continue;
+    const std::string& name = stored == names.end() ? details.topic().name() : stored->second;
+    const int32_t partition = details.partition().partition();
+    const std::string where = "topic " + name + ", partition " + std::to_string(partition);
+    if (!details.leader_answered()) account.AddLoss(where + ": its leader has not answered, so it is not compared");
+    if (stored == names.end()) {
+      if (absent.insert(name).second) account.AddLoss("topic " + name + ": the store has nothing of it");
+      continue;
+    }
+    const std::vector<StoredLog>& logs = catalog.topics.at(name).partitions;
+    if (partition >= std::ssize(logs)) account.AddLoss(where + ": the store does not have it");
+    const int64_t start = partition < std::ssize(logs) ? SignedOffset(logs[static_cast<size_t>(partition)].start) : 0;
+    account.Declare(name, partition, {.first = std::max(start, details.log_start_offset()), .end = details.tier().uploaded_end_offset()});
+  }
 }
 
 }  // namespace
 
-Result<std::vector<std::string>> VerifyTier(objects::Store& store, const TierCatalog& catalog, const std::vector<std::string>& patterns,
-                                            const BackupObserver& observer) {
-  std::vector<std::pair<std::string, const StoredLog*>> logs;
-  BackupProgress progress;
-  for (const auto& [name, topic] : catalog.topics) {
-    for (size_t i = 0; i < topic.partitions.size() && MatchesAny(patterns, name); ++i) {
-      logs.emplace_back(name + "/" + std::to_string(i), &topic.partitions[i]);
-      for (const LogPiece& piece : topic.partitions[i].pieces) progress.offsets_total += static_cast<int64_t>(piece.end - piece.first);
+Result<Account> VerifyTier(TierSource& source, objects::Store& store, const TierVerifyOptions& options, const Clock& clock,
+                           const BackupObserver& observer) {
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto catalog, source.Catalog());
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::vector<SourceTopic> topics, source.ListTopics(options.topics));
+  Account account = catalog->NewAccount(options.topics);
+  DeclareUploads(*catalog, options, account);
+  const Result<int64_t> read = ExportRecords(source, topics, {.limits = options.limits}, nullptr, clock, observer, account);
+  if (!read.ok()) return read.error();
+  for (const SourceTopic& topic : topics) {
+    const std::vector<StoredLog>& logs = catalog->topics.at(topic.key.name).partitions;
+    for (size_t i = 0; i < logs.size(); ++i) {
+      const std::string partition = "topic " + topic.key.name + ", partition " + std::to_string(i);
+      if (Error error = FindReplacedRecords(store, partition, logs[i], account); !error.ok()) return error;
     }
   }
-  std::vector<std::string> damage = catalog.Damage(patterns);
-  for (const auto& [name, log] : logs) {
-    for (const LogPiece& piece : log->pieces) {
-      const Error error = VerifyPiece(tier::PartitionObjects(store, log->folder), piece, observer);
-      if (!error.ok() && error.code() != client::ErrorCode::kDataLoss) return error;
-      if (!error.ok() && !HasExpired(store, *log, piece)) damage.push_back(name + ": " + std::string(error.message()));
-      progress.offsets_done += static_cast<int64_t>(piece.end - piece.first);
-      progress.bytes += piece.object.size_bytes;
-      observer.on_progress(progress);
-    }
-  }
-  return damage;
+  return account;
 }
 
 }  // namespace flotilla::copy

@@ -1,16 +1,24 @@
-// Reads every record of tiered topics in an object store, and checks all checksums.
+// Verifies the tiered topics in an object store.
 #pragma once
 
 #include <string>
 #include <vector>
 
 #include "client/copy/backup/job_runner.h"
-#include "client/copy/tier/tier_catalog.h"
+#include "client/copy/tier/tier_source.h"
+#include "flotilla/v1/admin.pb.h"
 
 namespace flotilla::copy {
 
-// For people: what is missing or damaged in the topics that match. STORE_FAILED, INTERRUPTED.
-Result<std::vector<std::string>> VerifyTier(objects::Store& store, const TierCatalog& catalog, const std::vector<std::string>& patterns,
-                                            const BackupObserver& observer);
+struct TierVerifyOptions {
+  std::vector<std::string> topics = {};  // patterns
+  // What a running cluster has reported, before the store was listed. The store must have all that it has uploaded.
+  std::vector<v1::PartitionDetails> of_cluster = {};
+  BackupLimits limits = {};
+};
+
+// Reads every record, and checks all checksums. Damage is a result, not an error. `source` is for a restore. STORE_FAILED, INTERRUPTED.
+Result<Account> VerifyTier(TierSource& source, objects::Store& store, const TierVerifyOptions& options, const Clock& clock,
+                           const BackupObserver& observer);
 
 }  // namespace flotilla::copy

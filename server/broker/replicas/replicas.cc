@@ -6,6 +6,7 @@
 #include <utility>
 #include <variant>
 
+#include "flotilla/v1/metadata.pb.h"
 #include "server/broker/replicas/committed_entry.h"
 #include "server/feature_levels.h"
 #include "server/metadata/compacted_topics.h"
@@ -71,6 +72,13 @@ std::shared_ptr<const partition::TieringConfig> TieringConfigOf(const metadata::
   for (const auto& [name, value] : topic.configs) {
     if (!metadata::IsKafkaConfig(name)) config.topic.settings.emplace(name, value);
   }
+  // Another cluster's default could delete records that this one keeps.
+  for (const char* name : {"retention_ms", "retention_bytes"}) config.topic.settings[name] = std::to_string(number(name));
+  config.stores_description = image.feature_level() >= feature::kStoredDescriptions.level;
+  v1::CopyInfo info;
+  v1::CopyInfo holes;
+  if (info.ParseFromString(metadata::ModeStateOf(topic).copy)) holes.mutable_holes()->Swap(info.mutable_holes());
+  config.holes = holes.SerializeAsString();
   return std::make_shared<const partition::TieringConfig>(std::move(config));
 }
 

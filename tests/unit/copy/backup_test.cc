@@ -25,7 +25,7 @@ class BackupTest : public BackupFixture {
   }
   static std::vector<int64_t> HoleRanges(const BackupSummary& summary) {
     std::vector<int64_t> offsets;
-    for (const BackupHole& each : summary.holes) offsets.insert(offsets.end(), {each.hole.first_offset(), each.hole.end_offset()});
+    for (const TopicHole& each : summary.holes) offsets.insert(offsets.end(), {each.hole.first_offset(), each.hole.end_offset()});
     return offsets;
   }
   PrunePlan Prune(const PruneRule& rule) { return *PruneBackups(*store, clock, PlanPrune(*store, clock, rule)->backups, {}); }

@@ -115,6 +115,8 @@ TEST_F(MirrorSitesTest, AnOldReportIsStaleAndAStoppingHoleOutranksAnyReport) {
   TopicStatus report;
   report.set_state(mirror::v1::COPY_STATE_COPYING);
   report.set_report_time_ms(1000);
+  EXPECT_TRUE(NeedsAttention(ClassifyTopic(west, report, 1000).value()));  // no committed offset is copied yet
+  report.set_offsets_time_ms(1000);
   EXPECT_FALSE(NeedsAttention(ClassifyTopic(west, report, 1000 + kReportStaleAfterMs).value()));
   EXPECT_EQ(ClassifyTopic(west, report, 1001 + kReportStaleAfterMs).value().state(), mirror::v1::COPY_STATE_STALE);
   *west.mutable_copy()->add_holes() = MirrorHole(v1::COPY_HOLE_KIND_DIVERGED, 5, 7);
@@ -137,9 +139,6 @@ TEST(MirrorHoles, ATrimStopsOnlyACompactedCopyThatHasRecords) {
     v1::CopyInfo info;
     info.add_start_offsets(3);
     AddFoundHole(MirrorHole(v1::COPY_HOLE_KIND_TRIMMED, first_offset, 9), compacted, &info);
-    EXPECT_EQ(SkipStoredHoles(info, 0, first_offset), 9);
-    EXPECT_EQ(SkipStoredHoles(info, 0, 2), 2);
-    EXPECT_EQ(SkipStoredHoles(info, 1, first_offset), first_offset);
     return FindStoppingHole(info) != nullptr;
   };
   EXPECT_FALSE(stops(false, 5));
