@@ -4,6 +4,7 @@
 //   ... wake() is called when a download has ended: ask again ...
 //
 // Readers share downloads, and a download outlives the fetch that began it. A sequential reader's downloads grow, and run ahead of it.
+// A fetch may discard what it has read. So records stay in the cache until a reader asks for later ones, and other downloads wait.
 #pragma once
 
 #include <cstdint>
@@ -40,9 +41,9 @@ class ColdReads {
       : bytes_max_(cache_bytes), downloaders_(downloaders), executor_(executor), clock_(clock) {}
 
   // The entries from the one that holds the offset on, at least one; or an error of PartitionObjects. Nothing: a download is under way,
-  // and `wake` is called after it unless it is empty.
+  // or queued, and `wake` is called when to ask again, unless it is empty.
   std::optional<Result<Entries>> Read(const ColdRead& read, const Wake& wake);
-  // Drops what nobody has used for a while.
+  // Drops what nobody has used for a while, and evicts idle chunks for queued downloads.
   void Tick();
 
   // Including the downloads in flight.
@@ -70,11 +71,13 @@ class ColdReads {
     size_t wanted_bytes = 0;  // the end of its object may have made it smaller
     Offset first = {};
     bool sequential = false;                         // it follows a chunk that was in the cache
-    bool unread = false;                             // it was read ahead, and no reader has reached it
     std::function<Result<Content>()> download = {};  // until it starts
     std::vector<Wake> waiters = {};
     std::optional<Result<Content>> content = {};  // once it has ended
     MonotonicTime used_at = {};
+    // The offset of the last read, and when it changed.
+    std::optional<Offset> read_offset = {};
+    MonotonicTime advanced_at = {};
     // With `content`: its place in one of the three lists.
     std::list<Key>* list = nullptr;
     std::list<Key>::iterator use = {};
@@ -89,15 +92,21 @@ class ColdReads {
 
   Location Locate(const ColdRead& read, Offset offset);
   Slots::iterator FindChunk(GroupId group, const Footer& footer, Offset offset);
+  Slots::iterator ChunkEndingAt(GroupId group, Offset end);
   size_t ChunkBytesMax() const;
+  bool MayPrefetch(size_t bytes) const;
   Slots::iterator AddChunk(const ColdRead& read, const Footer& footer, Offset offset, size_t bytes_max);
   void ReadAhead(const ColdRead& read, Slots::iterator chunk);
   Slots::iterator Add(const Key& key, Slot slot);
   void StartDownloads();
+  void Start(const Key& key);
   void OnDownloaded(const Key& key, Result<Content> content);
   void Touch(Slot& slot, std::list<Key>& list);
-  // False: all that the cache holds is about to be read.
-  bool DropOne();
+  // Evicts no needed chunk. False: the download does not fit yet.
+  bool FreeSpaceFor(const Slot& download);
+  // Evicts one needed chunk. False: all are in use.
+  bool EvictFor(const Slot& download);
+  void UnblockDownloads();
   void Drop(Slots::iterator slot);
 
   const size_t bytes_max_;
@@ -108,12 +117,13 @@ class ColdReads {
   std::deque<Key> queued_;
   size_t running_ = 0;
   // The slots with content, least recently used first.
-  std::list<Key> awaited_;  // no reader has finished it
-  std::list<Key> spent_;    // a reader has reached the end of the chunk
+  std::list<Key> needed_;   // a reader is in it, or before it
+  std::list<Key> spent_;    // a reader has asked for the offset after it
   std::list<Key> footers_;  // that were used
   std::deque<Key> failed_;  // oldest first
   size_t bytes_ = 0;
-  size_t unread_bytes_ = 0;
+  size_t queued_bytes_ = 0;
+  size_t spent_bytes_ = 0;
   size_t footer_bytes_ = 0;
   Status failure_;
   MonotonicTime failed_at_;

@@ -130,12 +130,15 @@ class FetchOperation {
     context_.HoldResponseMemory(FetchedBytes());
   }
 
+  // A partition that lags and has returned nothing is being downloaded from the object store. A response without records waits for it.
   bool NeedsNoWait() const {
-    const auto is_urgent = [this](const PartitionRead& read) {
+    const size_t bytes = FetchedBytes();
+    const auto is_urgent = [this, bytes](const PartitionRead& read) {
       const client::FetchedMessage& result = read.result;
-      return !result.error.ok() || result.next_offset < read.end_offset(read_committed()) || (read.advances() && result.batches.empty());
+      const bool lags = result.next_offset < read.end_offset(read_committed());
+      return !result.error.ok() || (lags && bytes != 0) || (read.advances() && result.batches.empty());
     };
-    return FetchedBytes() >= plan_.poll.bytes_min || std::any_of(reads_.begin(), reads_.end(), is_urgent);
+    return bytes >= plan_.poll.bytes_min || std::any_of(reads_.begin(), reads_.end(), is_urgent);
   }
 
   size_t FetchedBytes() const {
@@ -160,6 +163,7 @@ class FetchOperation {
       PartitionRead& read = reads_[i];
       if (!read.result.error.ok()) {
         partitions_[i].response->error_code = ToKafkaError(read.result.error, ErrorScope::kFetch);
+        LogStoreFailure(read);
       } else if (read.offsets_only) {
         const wire::FetchedRecords& transcoded = prefetched_.at(i).transcoded;
         context_.connection().read_ahead.CountUsed(transcoded.records.size());
@@ -187,6 +191,13 @@ class FetchOperation {
     if (transcoded.next_offset >= read.end_offset(read_committed())) return;
     partition.next_offset = transcoded.next_offset;
     ++lagging_partitions_;
+  }
+
+  // A Fetch response has no error message.
+  void LogStoreFailure(const PartitionRead& read) {
+    const client::Error& error = read.result.error;
+    if (error.reason() != "STORE_UNAVAILABLE" && error.reason() != "OBJECT_DAMAGED") return;
+    context_.LogWarning("cannot fetch from the object store: topic=" + Escaped(read.topic), error.message());
   }
 
   void ReportCorruption(const PartitionRead& read, const Status& status, Partition& partition) {

@@ -9,6 +9,7 @@
 #include "raft/node/thread_executor.h"
 #include "raft/node/thread_pool.h"
 #include "server/tier/guarded_store.h"
+#include "tests/support/manual_clock.h"
 #include "tests/support/manual_executor.h"
 #include "tests/unit/tier/uploaded_log.h"
 
@@ -118,6 +119,120 @@ TEST_F(ColdReadsTest, WithoutALeaseNothingIsWrittenOrDeleted) {
   EXPECT_EQ(store_.Put("cluster/new", Bytes()).reason(), Reason::kStoreUnavailable);
   EXPECT_EQ(store_.Delete("cluster/marker").reason(), Reason::kStoreUnavailable);
   EXPECT_TRUE(store_.Get("cluster/marker", 10).ok());
+}
+
+// Consumers whose fetches return less than a batch. Time and downloads advance only between two fetches.
+class SmallFetchesTest : public testing::Test {
+ protected:
+  static constexpr size_t kPartitions = 64;
+  static constexpr size_t kBatches = 6;
+  static constexpr size_t kBlockBytes = 64 * limits::kKiB;
+  static constexpr uint32_t kFetchesPerBatch = 8;
+
+  struct Consumer {
+    std::deque<GroupId> partitions;  // in the order of its next fetch
+    std::map<GroupId, Offset> offsets = {};
+  };
+
+  SmallFetchesTest() {
+    store_.LeaseUntil(MonotonicTime::max());
+    log_.emplace(store_);
+    log_->batch_records = kFetchesPerBatch;
+    log_->batch_bytes = kBlockBytes - limits::kKiB;
+    log_->Upload(kBatches);
+    uploading_ = store_.counters();
+  }
+
+  static Consumer ConsumerOf(uint64_t first_group, size_t partitions) {
+    Consumer consumer;
+    for (size_t i = 0; i < partitions; ++i) consumer.partitions.emplace_back(first_group + i);
+    return consumer;
+  }
+
+  // Asks for the first `asked` partitions, and takes one record. As in Kafka's clients, that partition is the last of the next fetch.
+  // A fetch without records becomes a long poll.
+  void Fetch(Consumer& consumer, size_t asked = kPartitions) {
+    std::optional<GroupId> served;
+    const std::vector<GroupId> groups(consumer.partitions.begin(),
+                                      consumer.partitions.begin() + static_cast<ptrdiff_t>(std::min(asked, consumer.partitions.size())));
+    for (const GroupId group : groups) {
+      if (Read(group, consumer.offsets[group], nullptr) && !served) served = group;
+    }
+    if (!served) {
+      for (const GroupId group : groups) LongPoll(group, consumer.offsets[group]);
+      return;
+    }
+    ++long_poll_;
+    std::erase(consumer.partitions, *served);
+    if (++consumer.offsets[*served] < log_->manifest.local_start().offset) consumer.partitions.push_back(*served);
+  }
+
+  void Pass(Duration time) {
+    clock_.now += time;
+    reads_->Tick();
+    queue_.RunAll();
+  }
+
+  // Bytes downloaded for each byte of the partitions.
+  double ReadAll(size_t cache_blocks, Duration between_fetches, size_t asked = kPartitions) {
+    reads_.emplace(cache_blocks * kBlockBytes, queue_, queue_, clock_);
+    const uint64_t before = store_.counters().read_bytes;
+    for (Consumer consumer = ConsumerOf(1, kPartitions); !consumer.partitions.empty();) {
+      Fetch(consumer, asked);
+      queue_.RunAll();
+      Pass(between_fetches);
+    }
+    return static_cast<double>(store_.counters().read_bytes - before) / static_cast<double>(kPartitions * uploading_.written_bytes);
+  }
+
+  ManualClock clock_;
+  MemoryBucket bucket_;
+  GuardedStore store_{bucket_, clock_};
+  std::optional<UploadedLog> log_;
+  StoreCounters uploading_;
+  raft::ManualExecutor queue_;
+  std::optional<ColdReads> reads_;
+
+ private:
+  bool Read(GroupId group, Offset offset, const ColdReads::Wake& wake) {
+    const ColdRead read{.group = group, .objects = log_->objects, .manifest = log_->manifest, .offset = offset, .bytes_max = 1};
+    return reads_->Read(read, wake).has_value();
+  }
+  void LongPoll(GroupId group, Offset offset) {
+    const auto wake = [this, group, offset, number = long_poll_] {
+      if (number == long_poll_) LongPoll(group, offset);
+    };
+    if (Read(group, offset, wake)) ++long_poll_;
+  }
+
+  uint64_t long_poll_ = 0;  // records cancel the reads of the other partitions
+};
+
+TEST_F(SmallFetchesTest, ACacheOfOneBlockPerPartitionDownloadsEachBlockOnce) {
+  EXPECT_LT(ReadAll(kPartitions, std::chrono::milliseconds(10)), 1.1);
+  EXPECT_LT(ReadAll(kPartitions, std::chrono::seconds(3)), 1.1);
+}
+
+TEST_F(SmallFetchesTest, SoDoesASmallerCacheIfEachFetchAsksForAllPartitions) {
+  EXPECT_LT(ReadAll(kPartitions / 2, std::chrono::milliseconds(10)), 1.1);
+  EXPECT_LT(ReadAll(kPartitions / 2, std::chrono::seconds(3)), 1.3);
+}
+
+TEST_F(SmallFetchesTest, PartitionsThatAreFetchedInTurnKeepTheirBlocks) {
+  EXPECT_LT(ReadAll(kPartitions, std::chrono::milliseconds(10), 1), 1.1);
+  EXPECT_LT(ReadAll(kPartitions, std::chrono::seconds(1), 1), 1.3);
+}
+
+TEST_F(SmallFetchesTest, AConsumerThatFillsTheCacheDoesNotStarveAnother) {
+  reads_.emplace(kPartitions / 2 * kBlockBytes, queue_, queue_, clock_);
+  Consumer wide = ConsumerOf(1, kPartitions);
+  Consumer narrow = ConsumerOf(100, 1);
+  for (int tick = 0; tick < 40; ++tick) {
+    Fetch(wide);
+    if (tick >= 10) Fetch(narrow);
+    Pass(std::chrono::milliseconds(100));
+  }
+  EXPECT_GE(narrow.offsets[GroupId{100}], Offset{kFetchesPerBatch});
 }
 
 }  // namespace

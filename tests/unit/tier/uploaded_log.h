@@ -1,4 +1,4 @@
-// A partition's objects in a bucket, with its manifest. Every batch has one record.
+// A partition's objects in a bucket, with its manifest.
 #pragma once
 
 #include <string>
@@ -21,15 +21,16 @@ class UploadedLog {
   // Each batch is a block. `aborted` is an offset.
   BuiltObject Build(size_t batches, Term term = Term{1}, uint64_t aborted = UINT64_MAX) {
     ObjectBuilder builder(manifest.uploaded_end().bytes_before, 1);
-    for (Offset offset = manifest.uploaded_end().offset; offset < manifest.uploaded_end().offset + batches; offset = offset + 1) {
-      std::string payload(storage::kBatchHeaderBytes + kRecordBytes, static_cast<char>(offset.value()));
+    for (Offset offset = manifest.uploaded_end().offset; offset < manifest.uploaded_end().offset + batches * batch_records;
+         offset = offset + batch_records) {
+      std::string payload(storage::kBatchHeaderBytes + batch_bytes, static_cast<char>(offset.value()));
       storage::EncodeBatchHeader({}, payload.data());
       storage::Entry entry{.header = {}, .payload = Bytes(std::move(payload))};
       entry.header.term = term;
       entry.header.index = LogIndex{offset.value() + 1};
       entry.header.kind = storage::EntryKind::kData;
       entry.header.base_offset = offset;
-      entry.header.record_count = 1;
+      entry.header.record_count = batch_records;
       storage::SealEntry(&entry);
       builder.AddBatch(entry, 0, offset.value() == aborted);
     }
@@ -46,6 +47,8 @@ class UploadedLog {
 
   const PartitionObjects objects;
   Manifest manifest;
+  uint32_t batch_records = 1;
+  size_t batch_bytes = kRecordBytes;
 
  private:
   uint64_t built_ = 0;
