@@ -161,12 +161,12 @@ int Consume(Session& session, const ConsumeOptions& options) {
   if (!format.ok()) return session.Fail(format.error());
   if (!options.decoding.decode && format->shows_subject()) return session.FailUsage("%S in --format needs --decode");
   if (options.count == 0U) return kExitOk;
-  const auto opened = ReportingDecoder::Open(session, options.topic, options.decoding);
+  const auto opened = ReportingDecoder::Open(session, options.decoding);
   if (!opened.ok()) return session.Fail(opened.error());
   ReportingDecoder& decoder = **opened;
   const bool as_json = options.json || session.json();
   const auto print = [&](std::ostream& out, std::string_view topic, int32_t partition, const client::RecordCursor& record) {
-    const DecodedRecord& decoded = decoder.Decode(partition, record);
+    const DecodedRecord& decoded = decoder.Decode(topic, partition, record);
     if (as_json) out << RecordJson(topic, partition, record, SIZE_MAX, decoded) << "\n";
     else format->Print(out, topic, partition, record, decoded);
   };

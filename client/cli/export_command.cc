@@ -8,11 +8,13 @@
 #include <filesystem>
 #include <memory>
 #include <system_error>
+#include <utility>
 
 #include "client/cli/commands.h"
 #include "client/cli/copy_options.h"
 #include "client/cli/exit_codes.h"
 #include "client/cli/files.h"
+#include "client/cli/schema_options.h"
 #include "client/cli/tier_place.h"
 #include "client/copy/backup/errors.h"
 #include "client/copy/clusters.h"
@@ -33,6 +35,9 @@ struct ExportArguments {
   std::string since;
   std::string until;
   TierPlace from;
+  bool base64 = false;
+  DecodeFlags decoding;
+  std::unique_ptr<ReportingDecoder> decoder;  // for `decoding`, while the command runs
 
   bool parquet() const { return format == ExportFormat::kByName ? LowerCase(to).ends_with(".parquet") : format == ExportFormat::kParquet; }
 };
@@ -85,13 +90,14 @@ std::vector<copy::ParquetColumn> ExportColumns() {
           {.name = "headers", .type = Type::kText, .optional = true}};
 }
 
-void AddExportRow(copy::ParquetWriter& file, const std::string& topic, int32_t partition, const client::RecordCursor& record) {
+void AddExportRow(copy::ParquetWriter& file, const std::string& topic, int32_t partition, const client::RecordCursor& record,
+                  const DecodedRecord& decoded) {
   file.AddBytes(topic);
   file.AddNumber(partition);
   file.AddNumber(record.offset());
   file.AddNumber(record.timestamp_ms());
-  file.AddBytes(record.key());
-  file.AddBytes(record.value());
+  file.AddBytes(decoded.key.json.empty() ? record.key() : decoded.key.json);
+  file.AddBytes(decoded.value.json.empty() ? record.value() : decoded.value.json);
   const std::string headers = record.headers_count() == 0 ? "" : HeadersJson(record);
   file.AddBytes(headers.empty() ? std::nullopt : std::optional<std::string_view>(headers));
 }
@@ -117,8 +123,10 @@ client::Result<int64_t> WriteExport(Session& session, copy::Source& source, cons
   std::optional<copy::ParquetWriter> parquet;
   if (arguments.parquet()) parquet.emplace(out, ExportColumns());
   const copy::RecordWriter write = [&](const std::string& topic, int32_t partition, const client::RecordCursor& record) {
-    if (parquet) AddExportRow(*parquet, topic, partition, record);
-    else out << RecordJson(topic, partition, record) << '\n';
+    const DecodedRecord& decoded = arguments.decoder->Decode(topic, partition, record);
+    if (parquet) AddExportRow(*parquet, topic, partition, record, decoded);
+    else if (arguments.base64) out << Base64RecordJson(topic, partition, record, decoded) << '\n';
+    else out << RecordJson(topic, partition, record, SIZE_MAX, decoded) << '\n';
     if (out) return client::Error();
     return file != nullptr ? file->error() : copy::BackupError(client::ErrorCode::kUnknown, "WRITE_FAILED", "the output was lost");
   };
@@ -177,6 +185,17 @@ int RunExport(Session& session, const ExportArguments& arguments) {
   return kExitPartial;
 }
 
+int RunExportWithDecoder(Session& session, ExportArguments& arguments) {
+  if (arguments.parquet() && (arguments.base64 || !arguments.decoding.integer_headers.empty())) {
+    return session.FailUsage("--base64 and --integer-headers apply only to JSON lines");
+  }
+  auto opened = ReportingDecoder::Open(session, arguments.decoding);
+  if (!opened.ok()) return session.Fail(opened.error());
+  arguments.decoder = *std::move(opened);
+  const int code = RunExport(session, arguments);
+  return std::exchange(arguments.decoder, nullptr)->Finish(code);
+}
+
 }  // namespace
 
 void AddExportCommand(Command app, Session& session) {
@@ -192,6 +211,7 @@ void AddExportCommand(Command app, Session& session) {
                      {.name = "jsonl", .value = static_cast<int>(ExportFormat::kJsonLines)},
                      {.name = "parquet", .value = static_cast<int>(ExportFormat::kParquet)}},
                     "auto is Parquet for a file named *.parquet, and else JSON lines");
+  command.AddFlag("--base64", arguments->base64, "In JSON lines, write text in base64 too, so that each field has one type");
   const auto check_time = [](const std::string& text) { return ParseTime(text, SystemClock().WallMillis()) ? "" : WrongTime(text); };
   command
       .AddOption("--since", arguments->since,
@@ -206,7 +226,8 @@ void AddExportCommand(Command app, Session& session) {
                  "Read tiered topics from their object store: a directory, or s3://BUCKET/PREFIX; default: read from the cluster")
       .ValueName("PLACE");
   AddTierPlaceOptions(command, arguments->from);
-  command.OnParsed([&session, arguments] { session.action = [&session, arguments] { return RunExport(session, *arguments); }; });
+  AddDecodeFlags(command, arguments->decoding);
+  command.OnParsed([&session, arguments] { session.action = [&session, arguments] { return RunExportWithDecoder(session, *arguments); }; });
 }
 
 }  // namespace flotilla::cli

@@ -152,8 +152,7 @@ void AddDecodeFlags(Command command, DecodeFlags& flags) {
   AddRegistryOptions(command, flags.registry);
 }
 
-client::Result<std::unique_ptr<ReportingDecoder>> ReportingDecoder::Open(Session& session, const std::string& topic,
-                                                                         const DecodeFlags& flags) {
+client::Result<std::unique_ptr<ReportingDecoder>> ReportingDecoder::Open(Session& session, const DecodeFlags& flags) {
   schemas::DecodeOptions options{.uses_registry = flags.decode, .integer_key = flags.integer_key, .integer_headers = flags.integer_headers};
   FLOTILLA_ASSIGN_OR_RETURN_ERROR(options.key, LoadBareSchema(session, flags.key_schema_file, ""));
   FLOTILLA_ASSIGN_OR_RETURN_ERROR(options.value, LoadBareSchema(session, flags.schema_file, flags.message));
@@ -163,13 +162,11 @@ client::Result<std::unique_ptr<ReportingDecoder>> ReportingDecoder::Open(Session
     // A group must not commit records that were only shown raw because of a wrong option.
     if (const auto types = schemas::CallForJson(registry, {.path = {"schemas", "types"}}); !types.ok()) return types.error();
   }
-  return std::make_unique<ReportingDecoder>(session, topic, std::move(options), std::move(registry));
+  return std::make_unique<ReportingDecoder>(session, std::move(options), std::move(registry));
 }
 
-ReportingDecoder::ReportingDecoder(Session& session, const std::string& topic, schemas::DecodeOptions options, schemas::Endpoint registry)
-    : session_(session),
-      registry_(std::move(registry)),
-      decoder_(topic, std::move(options), std::bind_front(&ReportingDecoder::Find, this)) {}
+ReportingDecoder::ReportingDecoder(Session& session, schemas::DecodeOptions options, schemas::Endpoint registry)
+    : session_(session), options_(std::move(options)), registry_(std::move(registry)) {}
 
 const schemas::FoundSchema& ReportingDecoder::Find(const schemas::SchemaName& name) {
   if (looked_up_bytes_ > kLookedUpBytesMax) {
@@ -188,19 +185,24 @@ const schemas::FoundSchema& ReportingDecoder::Find(const schemas::SchemaName& na
   return found;
 }
 
-const DecodedRecord& ReportingDecoder::Decode(int32_t partition, const client::RecordCursor& record) {
-  const DecodedRecord& decoded = decoder_.Decode(record);
+const DecodedRecord& ReportingDecoder::Decode(std::string_view topic, int32_t partition, const client::RecordCursor& record) {
+  auto decoder = decoders_.find(topic);
+  if (decoder == decoders_.end()) {
+    decoder = decoders_.try_emplace(std::string(topic), std::string(topic), options_, std::bind_front(&ReportingDecoder::Find, this)).first;
+  }
+  const DecodedRecord& decoded = decoder->second.Decode(record);
   const bool of_value = !decoded.value.error.empty();
   if ((of_value || !decoded.key.error.empty()) && ++failures_ <= kReportedFailuresMax) {
-    session_.Prompt("cannot decode the " + std::string(of_value ? "value" : "key") + " at partition " + std::to_string(partition) +
-                    ", offset " + std::to_string(record.offset()) + ": " + (of_value ? decoded.value : decoded.key).error);
+    session_.Prompt("cannot decode the " + std::string(of_value ? "value" : "key") + " in " + decoder->first + " at partition " +
+                    std::to_string(partition) + ", offset " + std::to_string(record.offset()) + ": " +
+                    (of_value ? decoded.value : decoded.key).error);
   }
   return decoded;
 }
 
 int ReportingDecoder::Finish(int exit_code) {
   if (failures_ == 0 || session_.output_lost()) return exit_code;
-  session_.Prompt(CountText(failures_, "record") + " could not be decoded; they are shown raw, and --json has each cause");
+  session_.Prompt(CountText(failures_, "record") + " could not be decoded; they are shown raw, and JSON output has each cause");
   return exit_code == kExitOk ? kExitPartial : exit_code;
 }
 

@@ -42,10 +42,10 @@ void AddDecodeFlags(Command command, DecodeFlags& flags);
 // Decodes records, and reports those that it cannot.
 class ReportingDecoder {
  public:
-  static client::Result<std::unique_ptr<ReportingDecoder>> Open(Session& session, const std::string& topic, const DecodeFlags& flags);
-  ReportingDecoder(Session& session, const std::string& topic, schemas::DecodeOptions options, schemas::Endpoint registry);
+  static client::Result<std::unique_ptr<ReportingDecoder>> Open(Session& session, const DecodeFlags& flags);
+  ReportingDecoder(Session& session, schemas::DecodeOptions options, schemas::Endpoint registry);
 
-  const DecodedRecord& Decode(int32_t partition, const client::RecordCursor& record);
+  const DecodedRecord& Decode(std::string_view topic, int32_t partition, const client::RecordCursor& record);
   // Turns success into a partial failure if a record was not decoded.
   int Finish(int exit_code);
 
@@ -57,11 +57,12 @@ class ReportingDecoder {
   const schemas::FoundSchema& Find(const schemas::SchemaName& name);
 
   Session& session_;
+  const schemas::DecodeOptions options_;
   const schemas::Endpoint registry_;
   std::map<schemas::SchemaName, Lookup> lookups_;
   size_t looked_up_bytes_ = 0;
   Lookup outage_;
-  schemas::RecordDecoder decoder_;
+  std::map<std::string, schemas::RecordDecoder, std::less<>> decoders_;  // by topic
   int64_t failures_ = 0;
 };
 

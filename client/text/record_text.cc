@@ -28,7 +28,7 @@ struct RecordJsonWriter {
     if (!bytes) return void(json += "null");
     size_t size = std::min(bytes->size(), truncate_bytes);
     truncated = truncated || size < bytes->size();
-    if (!IsUtf8(*bytes)) return void(json.append(R"({"base64":")").append(ToBase64(bytes->substr(0, size))).append("\"}"));
+    if (always_base64 || !IsUtf8(*bytes)) return void(json.append(R"({"base64":")").append(ToBase64(bytes->substr(0, size))).append("\"}"));
     while (size < bytes->size() && static_cast<unsigned char>((*bytes)[size]) >> 6 == 2) --size;  // a continuation byte
     AppendJsonString(bytes->substr(0, size), json);
   }
@@ -62,7 +62,25 @@ struct RecordJsonWriter {
     json += ']';
   }
 
+  std::string Record(std::string_view topic, int32_t partition, const client::RecordCursor& record, const DecodedRecord& decoded) && {
+    json = R"({"topic":)";
+    Text(topic);
+    json.append(R"(,"partition":)").append(std::to_string(partition)).append(R"(,"offset":)").append(std::to_string(record.offset()));
+    json.append(R"(,"timestamp_ms":)").append(std::to_string(record.timestamp_ms()));
+    Part("key", record.key(), decoded.key);
+    Part("value", record.value(), decoded.value);
+    if (record.headers_count() > 0) {
+      json += R"(,"headers":)";
+      Headers(record, decoded);
+    }
+    if (has_integers) json += R"(,"integers":true)";
+    if (truncated) json.append(R"(,"truncated":true,"value_size":)").append(std::to_string(record.value().value_or("").size()));
+    json += '}';
+    return EscapeLineSeparators(std::move(json));
+  }
+
   size_t truncate_bytes = SIZE_MAX;
+  bool always_base64 = false;
   std::string json = {};
   bool truncated = false;
   bool has_integers = false;
@@ -233,21 +251,11 @@ void RecordFormat::Print(std::ostream& out, std::string_view topic, int32_t part
 
 std::string RecordJson(std::string_view topic, int32_t partition, const client::RecordCursor& record, size_t truncate_bytes,
                        const DecodedRecord& decoded) {
-  RecordJsonWriter writer{.truncate_bytes = truncate_bytes, .json = R"({"topic":)"};
-  std::string& json = writer.json;
-  writer.Text(topic);
-  json.append(R"(,"partition":)").append(std::to_string(partition)).append(R"(,"offset":)").append(std::to_string(record.offset()));
-  json.append(R"(,"timestamp_ms":)").append(std::to_string(record.timestamp_ms()));
-  writer.Part("key", record.key(), decoded.key);
-  writer.Part("value", record.value(), decoded.value);
-  if (record.headers_count() > 0) {
-    json += R"(,"headers":)";
-    writer.Headers(record, decoded);
-  }
-  if (writer.has_integers) json += R"(,"integers":true)";
-  if (writer.truncated) json.append(R"(,"truncated":true,"value_size":)").append(std::to_string(record.value().value_or("").size()));
-  json += '}';
-  return EscapeLineSeparators(std::move(json));
+  return RecordJsonWriter{.truncate_bytes = truncate_bytes}.Record(topic, partition, record, decoded);
+}
+
+std::string Base64RecordJson(std::string_view topic, int32_t partition, const client::RecordCursor& record, const DecodedRecord& decoded) {
+  return RecordJsonWriter{.always_base64 = true}.Record(topic, partition, record, decoded);
 }
 
 std::string HeadersJson(const client::RecordCursor& record) {

@@ -60,6 +60,8 @@ class RecordFormat {
 // "truncated":true and "value_size".
 std::string RecordJson(std::string_view topic, int32_t partition, const client::RecordCursor& record, size_t truncate_bytes = SIZE_MAX,
                        const DecodedRecord& decoded = {});
+// The same with one type for each field: keys, values and header values that are not decoded are {"base64": ..} or null.
+std::string Base64RecordJson(std::string_view topic, int32_t partition, const client::RecordCursor& record, const DecodedRecord& decoded);
 // The array "headers" of that object.
 std::string HeadersJson(const client::RecordCursor& record);
 

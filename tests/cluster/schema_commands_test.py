@@ -146,6 +146,13 @@ class SchemaCommandsTest(SchemaScene):
             self.assertTrue("99999" in unknown["value_error"] and "99999" in done.stderr and cut["value_error"], done)
             self.assertEqual(good["value"], ADA)
 
+    def test_export_decodes_as_consume_does(self):
+        self.create_topic()
+        self.write(framed(self.register(self.subject, ORDER), avro_order(1, "Ada")), framed(99_999, b"\xff"))
+        exported = self.run_flotilla("export", self.topic, "--decode", code=PARTLY).stdout
+        self.assertEqual(exported, self.run_flotilla("consume", self.topic, "--until-end", "--decode", "--json", code=PARTLY).stdout)
+        self.assertEqual(json_lines(exported)[0]["value"], ADA)
+
     def test_integer_keys_and_headers(self):
         self.create_topic()
         produce(self.producer(), self.topic, b"a", key=int64(-2), headers=[("tries", int16(300)), ("odd", b"abc"), ("text", b"ab")])

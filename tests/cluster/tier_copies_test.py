@@ -15,16 +15,22 @@ from tier_scene import TierScene, some_values, start_cluster, wait_until_evicted
 
 READERS = ["duckdb==2.0.1", "pyarrow==27.0.0"]
 READ_WITH_BOTH = """
-import base64, json, sys, duckdb, pyarrow.parquet
+import base64, json, sys, duckdb, pyarrow.json, pyarrow.parquet
 def text(value): return None if value is None else base64.b64encode(value).decode()
-parquet, lines = sys.argv[1:]
+parquet, lines, base64_lines = sys.argv[1:]
 table = pyarrow.parquet.read_table(parquet)
 table = table.set_column(3, "timestamp", table["timestamp"].cast("int64"))
 query = 'select topic, partition, "offset", epoch_ms(timestamp), key, value, headers from read_parquet(?)'
 both = ([list(row.values()) for row in table.to_pylist()], duckdb.execute(query, [parquet]).fetchall())
 rows = [[[*row[:4], text(row[4]), text(row[5]), row[6] and json.loads(row[6])] for row in one] for one in both]
 late = duckdb.execute('select count(*) from read_parquet(?) where "offset" >= 20000', [parquet]).fetchone()[0]
-print(json.dumps([*rows, late, duckdb.execute("select count(*) from read_json(?)", [lines]).fetchone()[0]]))
+duckdb.execute("set TimeZone = 'America/New_York'")
+early = "select count(*) from read_parquet(?) where timestamp < timestamptz '1970-01-01 00:00:00Z'"
+ranges = "select stats_min_value, stats_max_value from parquet_metadata(?) where path_in_schema = 'offset' and row_group_id = 1"
+statistics = pyarrow.parquet.read_metadata(parquet).row_group(0).column(3).statistics
+facts = [duckdb.execute(early, [parquet]).fetchone()[0], duckdb.execute(ranges, [parquet]).fetchone()[1], statistics.min_raw]
+one_type = [[row[name] and row[name]["base64"] for name in ("key", "value")] for row in pyarrow.json.read_json(base64_lines).to_pylist()]
+print(json.dumps([*rows, late, duckdb.execute("select count(*) from read_json(?)", [lines]).fetchone()[0], facts, one_type]))
 """
 
 
@@ -123,20 +129,22 @@ class TierCopiesTest(TierScene):
         records = [{"key": b"", "value": b"\0\xff", "headers": [header]}, {"key": b"k"}, {"value": b""}]
         records += [{"value": value} for value in some_values(20_000)]  # two row groups
         for at in range(0, len(records), 1000):
-            self.write_records([{**record, "timestamp_ms": at + i} for i, record in enumerate(records[at:at + 1000])])
-        files = [self.folder / "all.parquet", self.folder / "all.jsonl"]
-        for file in files:
-            self.run_on(self.cluster, "export", self.topic, "--to", file)
+            self.write_records([{**record, "timestamp_ms": 2 * (at + i) - 10} for i, record in enumerate(records[at:at + 1000])])
+        files = [self.folder / "all.parquet", self.folder / "all.jsonl", self.folder / "base64.jsonl"]
+        for file, options in zip(files, ([], [], ["--base64"])):
+            self.run_on(self.cluster, "export", self.topic, "--to", file, *options)
         printed = subprocess.check_output([sys.executable, "-c", READ_WITH_BOTH, *files], env={"PYTHONPATH": readers})
-        by_pyarrow, by_duckdb, late_rows, lines = json.loads(printed)
+        by_pyarrow, by_duckdb, late_rows, lines, facts, one_type = json.loads(printed)
 
         def text(value):
             return None if value is None else base64.b64encode(value).decode()
 
-        expected = [[self.topic, 0, i, i, text(one.get("key")), text(one.get("value")), None] for i, one in enumerate(records)]
+        expected = [[self.topic, 0, i, 2 * i - 10, text(one.get("key")), text(one.get("value")), None] for i, one in enumerate(records)]
         expected[0][6] = [{"key": "trace", "value": "1"}]
         self.assertTrue(by_pyarrow == expected and by_duckdb == expected)
         self.assertEqual((late_rows, lines), (3, len(records)))
+        self.assertEqual(facts, [5, str(len(records) - 1), -10])  # rows before 1970, the last offset, the first timestamp
+        self.assertTrue(one_type == [row[4:6] for row in expected])
 
 
 if __name__ == "__main__":

@@ -35,7 +35,7 @@ void AppendParquetNumber(ParquetType type, int64_t number, std::string* out) {
 // Thrift's compact protocol. The fields of a struct are written in ascending order, at most 15 apart.
 class ParquetWriter::Thrift {
  public:
-  enum Type : uint8_t { kI32 = 5, kI64 = 6, kBinary = 8, kList = 9, kStruct = 12 };
+  enum Type : uint8_t { kTrue = 1, kI32 = 5, kI64 = 6, kBinary = 8, kList = 9, kStruct = 12 };
 
   explicit Thrift(std::string* out) : out_(out) {}
 
@@ -48,6 +48,10 @@ class ParquetWriter::Thrift {
   Thrift& End() {
     out_->push_back(0);
     last_fields_.pop_back();
+    return *this;
+  }
+  Thrift& True(int field) {
+    Field(field, kTrue);
     return *this;
   }
   // The numbers of this file are never negative.
@@ -154,7 +158,8 @@ size_t ParquetWriter::WriteColumn(Column& column, Thrift& metadata) {
     std::string max;
     AppendParquetNumber(type, column.min, &min);
     AppendParquetNumber(type, column.max, &max);
-    metadata.Begin(12).Text(1, max).Text(2, min).Number(3, Thrift::kI64, 0).End();
+    // Older readers know only the deprecated fields 1 and 2.
+    metadata.Begin(12).Text(1, max).Text(2, min).Number(3, Thrift::kI64, 0).Text(5, max).Text(6, min).End();
   }
   metadata.End().End();
   Write(header);
@@ -170,13 +175,18 @@ void ParquetWriter::Finish() {
   file.Begin().Text(4, "schema").Number(5, Thrift::kI32, columns_.size()).End();
   for (const Column& column : columns_) {
     file.Begin().Enum(1, PhysicalTypeOf(column.schema.type)).Enum(3, column.schema.optional ? 1 : 0).Text(4, column.schema.name);
-    if (column.schema.type == ParquetType::kText) file.Enum(6, 0);
-    if (column.schema.type == ParquetType::kTimestampMillis) file.Enum(6, 9);
+    // The converted type for older readers, and the logical type: STRING, or TIMESTAMP(isAdjustedToUTC, MILLIS).
+    if (column.schema.type == ParquetType::kText) file.Enum(6, 0).Begin(10).Begin(1).End().End();
+    if (column.schema.type == ParquetType::kTimestampMillis)
+      file.Enum(6, 9).Begin(10).Begin(8).True(1).Begin(2).Begin(1).End().End().End().End();
     file.End();
   }
   file.Number(3, Thrift::kI64, total_rows_).List(4, Thrift::kStruct, row_groups_);
   footer += row_group_metadata_;
-  file.Text(6, "flotilla").End();
+  file.Text(6, "flotilla").List(7, Thrift::kStruct, columns_.size());
+  // Readers ignore min_value and max_value without a column order: TYPE_ORDER.
+  for (size_t i = 0; i < columns_.size(); ++i) file.Begin().Begin(1).End().End();
+  file.End();
   AppendLittle<uint32_t>(static_cast<uint32_t>(footer.size()), &footer);
   Write(footer);
   Write(kParquetMagic);
