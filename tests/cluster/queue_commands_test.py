@@ -162,6 +162,19 @@ class QueueCommandsTest(GatewayScene):
         self.assertEqual((worker.stdout.read(), worker.wait(PATIENCE_S)), ("12", 0))
         self.assertEqual(self.counts("ready", "lost_total"), [0, 0])
 
+    def test_an_aborted_record_that_compaction_has_removed_is_not_lost(self):
+        self.create_topic(replication_factor=1, config={"transactions": "true", "cleanup": "compact", "compaction_lag_ms_max": "1"})
+        self.flotilla("queue", "create", self.queue, "--topics", self.topic)
+        producer = TransactionalProducer(self.client, self.topic)
+        producer.begin()
+        self.assert_written(producer.write(self.topic, batch={"records": {"records": [{"key": b"k", "value": b"aborted"}]}}))
+        producer.end(commit=False)
+        self.flotilla("produce", self.topic, "-K", ":", typed="a:1\n")
+        uncommitted = {"isolation_level": "ISOLATION_LEVEL_READ_UNCOMMITTED"}
+        wait_until("it is compacted", lambda: self.client.fetch(self.topic, **uncommitted).batches[0].base_offset > 0)
+        self.assertEqual(self.execute(self.worker("--until-empty", "--", "cat")).stdout, "1")
+        self.assertEqual(self.counts("ready", "lost_total"), [0, 0])
+
     def test_single_jobs_are_listed_hastened_and_rejected(self):
         self.fill("k:a\nk:b\nk:c\n", "-K", ":", "--not-before", "2040-01-01T00:00:00Z")
         partition, jobs = f"{self.topic}/0", ("queue", "jobs", self.queue)

@@ -39,6 +39,7 @@ bool PolledRecords::Take(const RecordSource& source, const partition::FetchedBat
     const std::string behind = trailer.SerializeAsString();
     const size_t bytes = record.size() + behind.size();
     constexpr size_t kFrame = 8;  // tag and length
+    if (count_ != 0 && bytes_.size() + bytes > soft_bytes_max_) return false;
     if (bytes + kFrame > bytes_left_) {
       if (count_ == 0) *too_large = {.offset = at, .bytes = bytes};
       return false;

@@ -19,8 +19,13 @@ struct RecordSource {
 
 class PolledRecords {
  public:
-  // The limits of one response.
-  PolledRecords(size_t records_max, size_t bytes_max) : records_left_(records_max), bytes_left_(bytes_max) {}
+  struct Limits {
+    size_t records_max = 0;
+    size_t bytes_max = 0;
+    size_t soft_bytes_max = 0;  // only the first record may exceed it
+  };
+  explicit PolledRecords(const Limits& limits)
+      : records_left_(limits.records_max), bytes_left_(limits.bytes_max), soft_bytes_max_(limits.soft_bytes_max) {}
 
   // A record that does not fit even into an empty response.
   struct TooLarge {
@@ -38,6 +43,7 @@ class PolledRecords {
  private:
   size_t records_left_;
   size_t bytes_left_;
+  size_t soft_bytes_max_;
   size_t count_ = 0;
   std::string bytes_;
 };

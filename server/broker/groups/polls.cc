@@ -27,6 +27,9 @@ constexpr size_t kReceiveBytesMin = 64 * flotilla::limits::kKiB;
 constexpr size_t kBytesBesideRecords = 32 * flotilla::limits::kKiB;
 // The size limit of a response, unless the client asks for more. A response is built in memory and may pass through another node.
 constexpr size_t kAnswerBytesMax = 3 * flotilla::limits::kMiB;
+// What a transactional member makes of a response must fit into one Commit of 8 MiB. The limit of the fetch does not ensure that, because
+// it counts compressed bytes.
+constexpr size_t kTransactionalAnswerBytesMax = flotilla::limits::kMiB;
 // An empty response after an error is delayed this long, so that a member does not poll in a tight loop.
 constexpr Duration kAfterError = std::chrono::milliseconds(500);
 // A record that is too large for its member is not fetched again for this long. After that it may have been trimmed.
@@ -380,13 +383,15 @@ void Polls::Compose(PendingCall call, FetchAnswer answer) {
   std::stable_sort(sources.begin(), sources.end(), [suspects_first](const Source& a, const Source& b) {
     return suspects_first ? a.suspected_poison > b.suspected_poison : a.suspected_poison < b.suspected_poison;
   });
-  const size_t records_max = RecordsWanted(*poll.request);
-  workers_.Post([this, call, sources = std::move(sources), records_max, bytes_max = AnswerBytes(*poll.request)]() mutable {
+  const PolledRecords::Limits wanted{.records_max = RecordsWanted(*poll.request),
+                                     .bytes_max = AnswerBytes(*poll.request),
+                                     .soft_bytes_max = poll.request->transactional() ? kTransactionalAnswerBytesMax : SIZE_MAX};
+  workers_.Post([this, call, sources = std::move(sources), wanted]() mutable {
     Composed composed;
-    PolledRecords records(records_max, bytes_max);
+    PolledRecords records(wanted);
     for (Source& source : sources) {
       if (source.suspected_poison && records.size() != 0) break;
-      const size_t most = source.suspected_poison ? 1 : records_max;
+      const size_t most = source.suspected_poison ? 1 : wanted.records_max;
       const size_t before = records.size();
       Offset next = source.next;
       PolledRecords::TooLarge too_large;

@@ -8,6 +8,7 @@
 #include "server/broker/limits.h"
 #include "server/broker/routing/retry.h"
 #include "server/metadata/config_schema.h"
+#include "server/metadata/transactional_topics.h"
 
 namespace flotilla::broker {
 namespace {
@@ -84,9 +85,11 @@ bool IsLetterOfOwnTopic(const queues::Queue& queue, const RecordRange& range, Of
   return source != nullptr && queue.counters().contains(source->id);
 }
 
-// Missing offsets from the compaction point on are aborted records, which were never jobs.
-void SkipGap(queues::Queue& queue, SourceId id, const RecordRange& range, Offset next) {
-  queue.SkipTo(id, std::min(next, range.compaction_point), true);
+// Aborted records were never jobs. Compaction leaves no trace of why it has removed a record, so a missing offset is a lost job only in a
+// topic without transactions.
+void SkipGap(queues::Queue& queue, SourceId id, const RecordRange& range, const metadata::Topic& topic, Offset next) {
+  const Offset compacted_end = std::min(next, range.compaction_point);
+  if (queue.sources().at(id).next < compacted_end) queue.SkipTo(id, compacted_end, !metadata::AcceptsTransactions(topic));
   queue.SkipTo(id, next, false);
 }
 
@@ -217,11 +220,11 @@ void QueueReader::AdmitFrom(queues::Queue& queue, SourceId id, size_t ready_max,
       if (log.dead_letters && (range->origins[index].queue != queue.name() || range->origins[index].topic != topic->name)) continue;
       const IndexedRecord& record = range->records[index];
       if (queue.jobs().count(JobState::kReady) >= ready_max || queue.ReadAllowance() == 0 || record.append_timestamp_ms > until_ms) return;
-      SkipGap(queue, id, *range, record.offset);
+      SkipGap(queue, id, *range, *topic, record.offset);
       if (IsLetterOfOwnTopic(queue, *range, record.offset, member_.image())) queue.SkipTo(id, record.offset + 1, false);
       else queue.Admit(id, FactsInRange(*range, index, *topic, member_.image(), now), now);
     }
-    SkipGap(queue, id, *range, end);
+    SkipGap(queue, id, *range, *topic, end);
   }
 }
 
@@ -389,7 +392,10 @@ std::string QueueReader::UnavailableText(const queues::Queue& queue, const Topic
     const bool leaderless = MayRetry(partition.failure, Idempotence::kReadOnly) || IsUnanswered(partition.failure);
     const bool ordered =
         queue.settings().order() == v1::QUEUE_ORDER_KEY && !key.redriven() && KeysMovedAtMillis(member_.image(), key.topic) != 0;
-    return (leaderless ? "no leader for " : "cannot read ") +
+    const Reason reason = partition.failure.reason();
+    const bool store_fails = reason == Reason::kStoreUnavailable || reason == Reason::kObjectDamaged;
+    const char* cause = leaderless ? "no leader for " : "cannot read ";
+    return (store_fails ? "the object store does not return " : cause) +
            (key.redriven() ? "the dead letters of " + topic->name : topic->name + "/" + std::to_string(key.partition)) +
            " (see `flotilla cluster health`): its jobs wait" + (ordered ? ", and others of the topic may, to keep the order per key" : "");
   }

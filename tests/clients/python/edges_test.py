@@ -203,6 +203,20 @@ class BlockingTest(OnOneNode):
         self.assertEqual(list(map(int, self.client.values(self.topic, 0)[1:])), [i for i in range(0, 100, 2) if i != 50])
         self.assertEqual(list(map(int, self.client.values(self.topic, 1))), list(range(1, 100, 2)))
 
+    def test_process_copies_a_compressed_topic_whose_records_exceed_one_transaction(self):
+        values, output = [b"%05d" % i * 6000 for i in range(400)], self.topic + ".out"
+        self.client.create_topic(self.topic, 1, 1, config={"compression": "zstd"})
+        self.client.create_topic(output, 1, 1, config={"transactions": "true"})
+        for at in range(0, len(values), 20):
+            self.assert_written(self.client.write(self.topic, *values[at:at + 20]))
+        with self.connected.process(self.topic, self.topic) as processor:
+            for batch, transaction in processor:
+                for record in batch:
+                    transaction.send(output, record.value)
+                if batch[-1].offset == len(values) - 1:
+                    processor.stop()
+        wait_until("all is committed", lambda: self.client.values(output) == values)
+
     def test_a_record_does_not_expire_with_the_older_ones_of_its_batch(self):
         self.fill(0)
         with self.connected.producer(self.topic, linger=60, delivery_timeout=600) as producer:
