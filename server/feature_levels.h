@@ -66,6 +66,7 @@ inline constexpr Feature kKafkaBatches{9, "Compressed Kafka batches are stored a
 inline constexpr Feature kTokenRoles{10, "Each token of an identity provider has its own roles."};
 inline constexpr Feature kProviderClaims{10, "Required claims, and the other provider settings that came after 1.0.0."};
 inline constexpr Feature kStoredDescriptions{10, "The object store has the current name, partitions and settings of each tiered topic."};
+inline constexpr Feature kNegativeTimestamps{10, "Records with timestamps before 1970."};
 
 // Every feature, ordered by level.
 inline constexpr std::array kAll = {kBase,
@@ -107,7 +108,8 @@ inline constexpr std::array kAll = {kBase,
                                     kKafkaBatches,
                                     kTokenRoles,
                                     kProviderClaims,
-                                    kStoredDescriptions};
+                                    kStoredDescriptions,
+                                    kNegativeTimestamps};
 
 inline constexpr uint32_t kLowestLevel = kAll.front().level;
 inline constexpr uint32_t kHighestLevel = kAll.back().level;

@@ -50,11 +50,15 @@ Error JudgeSize(std::string_view record, int64_t limit, const Error& refusal) {
                 "the record takes " + std::to_string(record.size()) + " bytes; the limit of the topic is " + std::to_string(limit));
 }
 
-Error JudgeTime(std::string_view record, int64_t limit_ms, const Error& refusal) {
+// `refused_ms` is the timestamp that the broker has named. It shows whether `limit_ms` is the upper or the lower limit.
+Error JudgeTime(std::string_view record, int64_t refused_ms, int64_t limit_ms, const Error& refusal) {
   const std::optional<int64_t> timestamp_ms = TimestampOf(record);
-  if (!timestamp_ms || (*timestamp_ms >= 0 && (limit_ms == 0 || *timestamp_ms <= limit_ms))) return {};
-  return Refuse(refusal, "the record has the timestamp " + std::to_string(*timestamp_ms) + "; the broker takes those from 0" +
-                             (limit_ms == 0 ? "" : " to " + std::to_string(limit_ms)) +
+  if (!timestamp_ms) return {};
+  if (refused_ms == -1) return timestamp_ms == -1 ? Refuse(refusal, "the timestamp -1 stands for no timestamp; leave it out") : Error();
+  const bool is_upper = refused_ms > limit_ms;
+  if (is_upper ? *timestamp_ms <= limit_ms : *timestamp_ms >= limit_ms) return {};
+  return Refuse(refusal, "the record has the timestamp " + std::to_string(*timestamp_ms) + "; the broker takes those " +
+                             (is_upper ? "up to " : "from ") + std::to_string(limit_ms) +
                              ", is it in milliseconds since 1970, and are the clocks right?");
 }
 
@@ -168,7 +172,10 @@ std::vector<BatchPart> PartsByRule(const ProduceBatch& batch, const Error& refus
   }
   if (refusal.reason() == kTimestampOutOfRange) {
     const std::optional<int64_t> limit_ms = NumberIn(refusal, "limit_ms");
-    if (limit_ms) return PartsByRecord(set, [&](std::string_view record) { return JudgeTime(record, *limit_ms, refusal); });
+    const std::optional<int64_t> refused_ms = NumberIn(refusal, "timestamp_ms");
+    if (limit_ms && refused_ms) {
+      return PartsByRecord(set, [&](std::string_view record) { return JudgeTime(record, *refused_ms, *limit_ms, refusal); });
+    }
   }
   // Keys are checked before duplicates are: an earlier attempt may have been appended before the topic became compacted.
   if (refusal.Metadata("record")) return batch.maybe_applied ? std::vector<BatchPart>() : PartsByKey(set, refusal, target);

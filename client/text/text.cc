@@ -128,13 +128,14 @@ std::string ByteText(int64_t bytes) {
 }
 
 std::string TimeText(int64_t unix_ms) {
-  if (unix_ms <= 0) return "-";
-  const std::time_t seconds = unix_ms / 1000;
+  if (unix_ms == 0 || unix_ms == -1) return "-";
+  const int64_t millis = (unix_ms % 1000 + 1000) % 1000;
+  const std::time_t seconds = unix_ms / 1000 - (unix_ms % 1000 < 0 ? 1 : 0);
   std::tm parts{};
   gmtime_r(&seconds, &parts);
   char text[64];
   const size_t length = std::strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%S", &parts);
-  std::snprintf(text + length, sizeof text - length, ".%03dZ", static_cast<int>(unix_ms % 1000));
+  std::snprintf(text + length, sizeof text - length, ".%03dZ", static_cast<int>(millis));
   return text;
 }
 

@@ -88,7 +88,7 @@ Status ProducePath::CheckLimits(const ProduceCall& call) const {
 Status ProducePath::CheckTimes(const RecordSetSummary& summary, int64_t now_ms) const {
   if (context_.config.timestamp_type == TimestampType::kAppendTime) return {};
   const int64_t behind_ms_max = context_.config.timestamp_behind_ms_max;
-  if (behind_ms_max >= 0 && summary.min_timestamp_ms != kNoTimestamp && now_ms - summary.min_timestamp_ms > behind_ms_max) {
+  if (behind_ms_max >= 0 && summary.min_timestamp_ms != kNoTimestamp && summary.min_timestamp_ms < now_ms - behind_ms_max) {
     return Refuse(Refusal::kTimestampOutOfRange, "a record has the timestamp " + std::to_string(summary.min_timestamp_ms) + ", more than " +
                                                      std::to_string(behind_ms_max) + " ms behind the broker's clock (" +
                                                      std::to_string(now_ms) + "); is it in milliseconds, and are the clocks right?")

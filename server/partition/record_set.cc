@@ -159,10 +159,10 @@ Status Judge(uint32_t number, const RecordFacts& facts, const RecordLimits& limi
   if (facts.headers > limits.headers) {
     return TooMany("headers in record " + std::to_string(number), facts.headers, limits.headers);
   }
-  if (facts.timestamp_ms && *facts.timestamp_ms < 0) {
+  // -1 is Kafka's value for no timestamp.
+  if (facts.timestamp_ms == -1 || facts.timestamp_ms == kNoTimestamp) {
     return Refuse(Refusal::kTimestampOutOfRange, "record " + std::to_string(number) + " has the timestamp " +
-                                                     std::to_string(*facts.timestamp_ms) +
-                                                     "; timestamps are milliseconds since 1970, from 0")
+                                                     std::to_string(*facts.timestamp_ms) + ", which stands for no timestamp; leave it out")
         .With("timestamp_ms", std::to_string(*facts.timestamp_ms))
         .With("limit_ms", uint64_t{0})
         .With("record", number);

@@ -52,7 +52,7 @@ struct RecordSetSummary {
 
 // Checks all of it. CORRUPT_RECORDS (position) for bytes that are no set of at least one record;
 // RECORD_TOO_LARGE (record, value, limit); LIMIT_EXCEEDED (value, limit) for too many records or headers;
-// TIMESTAMP_OUT_OF_RANGE for a negative time.
+// TIMESTAMP_OUT_OF_RANGE for -1 and kNoTimestamp.
 Result<RecordSetSummary> WalkRecordSet(std::string_view set, const RecordLimits& limits);
 
 // Where record `number` begins; the size of the set when it has no more than `number` records. The set was

@@ -1,4 +1,5 @@
 """`mirror --from kafka://` with TLS and SASL. A gateway stands in for Kafka; ../kafka/mirror_kafka_test.py uses a real one."""
+import json
 import pathlib
 import re
 import signal
@@ -7,6 +8,7 @@ import confluent_kafka
 
 from flotilla.v1 import group_pb2, group_pb2_grpc
 from gateway_scene import GatewayScene, SecuredGatewayScene, produce
+from kafka_records import raw_fetch, raw_produce, record_batch, records_in
 from kafka_transactions import TransactionalProducer
 from mirror_scene import RunningCommand, commit, committed
 from nodes import PATIENCE_S, Cluster, wait_until
@@ -114,6 +116,23 @@ class PlainMirrorSourceTest(GatewayScene):
     def arguments(self, command):
         ends = ["--from", f"kafka://{self.gateway.address}", "--to", self.sink.addresses()]
         return ["mirror", *command.split(), *ends, "--topics", self.topic]
+
+    def test_timestamps_before_1970_are_produced_fetched_mirrored_and_exported(self):
+        self.create_topic()
+        connection, timestamps = self.raw_connection(), [-400_000_000_000, -1, -2, -100_000_000_500]
+        for number, timestamp in enumerate(timestamps):
+            batch = record_batch(b"v" * 1000, timestamp_ms=timestamp, compressed=number > 1)
+            self.assertEqual(raw_produce(connection, self.topic, batch).error, 0)
+        (fetched,) = raw_fetch(connection, [(self.topic, 0, 0)])
+        self.assertEqual([record.timestamp_ms for record in records_in(fetched.records)], timestamps)
+
+        said(run_cli(*self.arguments("run --until-end")))
+        copied = [record for _, record in self.sink.nodes[0].client.read(self.topic)[0]]
+        self.assertEqual([-1 if record.no_timestamp else record.timestamp_ms for record in copied], timestamps)
+        export = run_cli("-b", self.cluster.addresses(), "export", self.topic, "--since", "1960-01-01T00:00:00Z", "--until", "0")
+        self.assertEqual([json.loads(line)["timestamp_ms"] for line in export.stdout.splitlines()], timestamps[2:], export.stderr)
+        consume = run_cli("-b", self.cluster.addresses(), "consume", self.topic, "--from", 3, "-n", 1, "--format", "%d")
+        self.assertEqual(consume.stdout.strip(), "1966-10-31T14:13:19.500Z", consume.stderr)
 
     def test_a_promotion_waits_for_pending_offsets(self):
         self.create_topic()

@@ -9,6 +9,7 @@ from flotilla.v1 import produce_pb2, records_pb2
 from gateway_scene import GatewayScene, consume, produce
 from nodes import PATIENCE_S, wait_until
 from scene import main
+from secured import run_cli
 
 TEXTS = [b"%d again and again " % number * 20 for number in range(50)]
 # Key, value, headers, timestamp.
@@ -89,6 +90,13 @@ class RecordsTest(GatewayScene):
         acknowledged = produce(self.producer(), self.topic, b"a", timestamp=1000)[0]
         expected = (TIMESTAMP_LOG_APPEND_TIME, self.client.fetch(self.topic).batches[0].append_timestamp_ms)
         self.assertEqual((acknowledged.timestamp(), self.read(1)[0].timestamp()), (expected, expected))
+
+    def test_a_record_that_is_too_old_for_the_topic_fails_alone(self):
+        self.create_topic(config={"timestamp_behind_ms_max": "3600000"})
+        lines = f'{{"value":"old","timestamp_ms":5000}}\n{{"value":"new","timestamp_ms":{time.time_ns() // 1_000_000}}}\n'
+        done = run_cli("-b", self.cluster.addresses(), "produce", self.topic, "--jsonl", typed=lines)
+        self.assertIn("timestamp 5000", done.stderr)
+        self.assertEqual(self.client.values(self.topic), [b"new"])
 
     def test_offsets_by_time_and_watermarks(self):
         self.create_topic()

@@ -65,6 +65,15 @@ class TierMountsTest(ClusterTest):
         self.assertEqual([one.high_watermark for one in details_of(self.client, self.topic)], [records] * PARTITIONS)
         self.assertEqual(self.client.values(self.topic), [VALUE] * records)
 
+    def test_a_full_disk_names_the_store_that_fails(self):
+        self.create_tiered(1)
+        for marker in self.store.glob("*/marker"):
+            marker.unlink()
+        self.cluster.nodes[0].stop()
+        self.cluster.heal()
+        self.disk.fill(leave=200 * MIB)
+        wait_until("the store is named", lambda: "cannot use the object store" in self.client.write(self.topic, b"x").error.message)
+
     def test_a_full_disk_advises_uploads_and_no_deletion(self):
         self.create_tiered(1)
         self.disk.fill(leave=200 * MIB)

@@ -38,6 +38,8 @@ class FaultyS3Test(TierScene):
         self.values += self.write(some_values(100, seed=2))
         self.assertTrue(self.client.fetch(self.topic, offset=200).batches)
         self.assert_error(self.client.fetch(self.topic).error, "STORE_UNAVAILABLE")
+        for node in self.nodes:  # also if the call's deadline is shorter than the wait for a download
+            self.assert_error(node.client.fetch(self.topic, timeout=3).error, "STORE_UNAVAILABLE", "object store")
         self.assertEqual(self.client.place(self.topic, "start"), 0)
         self.assertRegex(wait_until("health warns", lambda: warnings_of(self.client))[0], "waiting for their upload.*the disk")
         self.assertEqual(self.nodes[0].metric("flotilla_tier_store_usable"), 0)
@@ -46,6 +48,10 @@ class FaultyS3Test(TierScene):
         self.fail_with(None)
         wait_until_evicted(self.client, self.topic)
         self.assertEqual(self.client.values(self.topic), self.values)
+
+    def test_a_failed_download_names_the_store_and_the_cause(self):
+        self.fail_with((403, "AccessDenied"))
+        self.assert_error(self.client.fetch(self.topic).error, "STORE_UNAVAILABLE", ["object store", "AccessDenied"])
 
     def test_a_subscriber_outlasts_errors_and_wrong_bytes(self):
         faults = [(503, "SlowDown"), "wrong", None, "drop", (403, "AccessDenied"), None, "wrong"]

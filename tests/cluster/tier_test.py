@@ -167,7 +167,7 @@ class TierTest(TierScene):
         admin.create_topics([confluent_kafka.admin.NewTopic(self.topic, 1, 3, config=config)])[self.topic].result()
         described = json.loads(self.run_on(self.cluster, "topic", "describe", self.topic, "-o", "json"))["topic"]["config"]
         self.assertEqual((described["tiering"], described["local_retention_ms"]), ("on", "5"))
-        self.assertNotIn("local_retention_bytes", described)
+        self.assertEqual(described["local_retention_bytes"], "-1")
         self.alter("tiering=paused")
         resource = confluent_kafka.admin.ConfigResource("topic", self.topic)
 

@@ -47,7 +47,7 @@ Result<KafkaRecord> RecordOfKafkaMessage(const rd_kafka_message_t& message) {
                      .key = KafkaBytesOrNull(message.key, message.key_len),
                      .value = KafkaBytesOrNull(message.payload, message.len)};
   rd_kafka_timestamp_type_t type = RD_KAFKA_TIMESTAMP_NOT_AVAILABLE;
-  if (const int64_t timestamp_ms = rd_kafka_message_timestamp(&message, &type); timestamp_ms >= 0) record.timestamp_ms = timestamp_ms;
+  if (const int64_t timestamp_ms = rd_kafka_message_timestamp(&message, &type); timestamp_ms != -1) record.timestamp_ms = timestamp_ms;
   record.log_append_time = type == RD_KAFKA_TIMESTAMP_LOG_APPEND_TIME;
 
   rd_kafka_headers_t* headers = nullptr;

@@ -34,7 +34,7 @@ Batch NextKafkaBatch(std::span<const KafkaRecord> records, AppendTimeRange range
     if (i > 0 && (bytes + size > kKafkaBatchBytesTarget || !ContinuesKafkaBatch(records[i - 1], records[i]))) break;
     sizes.push_back(size);
     bytes += size;
-    if (records[i].timestamp_ms) latest_ms = std::max(latest_ms.value_or(0), *records[i].timestamp_ms);
+    if (records[i].timestamp_ms) latest_ms = std::max(latest_ms.value_or(INT64_MIN), *records[i].timestamp_ms);
   }
   client::RecordSetWriter writer(pool, bytes, bytes);
   for (size_t i = 0; i < sizes.size(); ++i) writer.Append(ViewOfKafkaRecord(records[i]), sizes[i], !records[i].timestamp_ms);

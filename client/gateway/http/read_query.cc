@@ -59,7 +59,7 @@ void ParseStartPosition(Parameters& parameters, std::string_view last_event_id, 
     query.start_offset = *offset;
   } else if (from && from != "earliest" && from != "latest") {
     query.start = ReadQuery::Start::kTime;
-    query.start_time_ms = std::max<int64_t>(0, parameters.Time("from", now_ms).value_or(0));
+    query.start_time_ms = parameters.Time("from", now_ms).value_or(0);
   } else {
     const bool latest = from ? from == "latest" : query.newest_first || query.is_stream;
     query.start = latest ? ReadQuery::Start::kLatest : ReadQuery::Start::kEarliest;

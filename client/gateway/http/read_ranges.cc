@@ -33,7 +33,7 @@ v1::ListOffsetsRequest ListOffsetsFor(const ReadQuery& query, const std::vector<
     v1::ListOffsetsItem& item = *request.add_items();
     item.mutable_topic()->set_name(query.topic);
     item.set_partition(partition);
-    if (time_ms) item.mutable_position()->set_timestamp_ms(std::max<int64_t>(0, *time_ms));
+    if (time_ms) item.mutable_position()->set_timestamp_ms(*time_ms);
   }
   return request;
 }

@@ -49,7 +49,8 @@ struct TopicConfig {
 
   // The equivalent setting. Empty: the config is stored without effect.
   std::string_view setting = {};
-  // A number is clamped to this range. A negative one means no limit.
+  // A number is clamped to this range. A negative one means no limit. That includes -2 of local.retention.*, which leaves the local log to
+  // the retention of the whole log.
   int64_t setting_min = 0;
   int64_t setting_max = kLongMax;
   // The broker config that holds the default of an equivalent.
@@ -283,7 +284,6 @@ std::optional<std::string> ToSettingValue(const TopicConfig& config, const std::
   for (const ConfigChoice& choice : config.choices) {
     if (choice.value == value) return std::string(choice.setting_value);
   }
-  if (config.min == -2 && value == "-2") return std::nullopt;  // local.retention.*: the default
   const int64_t number = ParseConfigNumber<int64_t>(value).value_or(-1);
   if (number < 0 || (config.largest_is_unlimited && number == kLongMax)) return "-1";
   if (config.is_retention && policy == "compact") return std::nullopt;
@@ -413,12 +413,16 @@ client::Result<SettingsChange> TranslateConfigEdits(const SettingValues& current
 
 std::string_view OmitLevel9Defaults(SettingsChange& change) {
   std::string_view remaining;
+  const bool is_tiered = FindSettingValue(change.set, "tiering").value_or("off") != "off";
   for (const TopicConfig& config : kTopicConfigs) {
     if (config.setting.empty() || !config.default_value.has_value()) continue;
     std::erase(change.unset, config.setting);
     const auto set = change.set.find(std::string(config.setting));
     if (set == change.set.end()) continue;
-    if (FromSettingValue(config, set->second) == config.default_value) change.set.erase(set);
+    // The default of local.retention.* is not the setting's, but has no effect without tiering.
+    const bool has_no_effect = !is_tiered && FindSettingValue(change.set, StoredName(config)) == config.default_value;
+    if (has_no_effect) change.set.erase(StoredName(config));
+    if (has_no_effect || FromSettingValue(config, set->second) == config.default_value) change.set.erase(set);
     else remaining = config.name;
   }
   return remaining;

@@ -2,6 +2,7 @@
 
 #include <glog/logging.h>
 
+#include <algorithm>
 #include <string>
 #include <vector>
 
@@ -174,13 +175,15 @@ void Dispatcher::StartHere(uint64_t ticket, Row* row, partition::Partition& part
   if (row->markers) return WriteMarkersHere(ticket, partition, attempt);
   Result<uint64_t> taken = Status(Reason::kInvalidArgument, "nothing to do");
   if (const auto* fetch = std::get_if<ForwardFetch>(&attempt.operation)) {
+    // A fetch gives up on the object store before its caller gives up on the fetch, and would blame the leader.
+    const raft::Tick margin = std::min(attempt.deadline, around_.time.Ticks(limits::kForwardedFetchMargin));
     taken = partition.Fetch({.start = fetch->start,
                              .min_bytes = fetch->min_bytes,
                              .max_bytes = fetch->max_bytes,
                              .deadline = around_.time.In(fetch->max_wait),
                              .read_since_ms = fetch->read_since_ms,
                              .isolation = fetch->isolation,
-                             .store_deadline = attempt.deadline},
+                             .store_deadline = attempt.deadline - margin},
                             ticket, *this);
   } else {
     const auto& locate = std::get<ForwardLocate>(attempt.operation);

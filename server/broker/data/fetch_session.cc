@@ -13,7 +13,7 @@ namespace flotilla::broker {
 namespace {
 
 Status Negative(std::string_view field, int64_t value) {
-  return InvalidField(field, std::to_string(value) + " is negative; offsets, times and counts begin at 0");
+  return InvalidField(field, std::to_string(value) + " is negative; offsets, durations and counts begin at 0");
 }
 
 Status CheckRequest(const v1::FetchRequest& request) {
@@ -40,7 +40,9 @@ Result<partition::StartPosition> StartOf(const v1::StartPosition& start) {
       if (start.offset() < 0) return Negative("offset", start.offset());
       return partition::StartPosition(Offset{static_cast<uint64_t>(start.offset())});
     case v1::StartPosition::kTimestampMs:
-      if (start.timestamp_ms() < 0) return Negative("timestamp_ms", start.timestamp_ms());
+      if (start.timestamp_ms() == -1 || start.timestamp_ms() == kNoTimestamp) {
+        return InvalidField("timestamp_ms", std::to_string(start.timestamp_ms()) + " stands for no timestamp; use another, or a point");
+      }
       return partition::StartPosition(partition::AtTime{start.timestamp_ms()});
     case v1::StartPosition::kLastRecords:
       if (start.last_records() < 0) return Negative("last_records", start.last_records());

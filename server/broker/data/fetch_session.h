@@ -100,7 +100,7 @@ class Fetches final : private ReadSink {
   std::vector<uint64_t> finished_;
 };
 
-// INVALID_ARGUMENT: a negative offset, time or count.
+// INVALID_ARGUMENT: a negative offset or count, or the timestamp -1.
 Result<partition::StartPosition> StartOf(const v1::StartPosition& start);
 // INVALID_ARGUMENT: an unknown level.
 Result<IsolationLevel> IsolationOf(v1::IsolationLevel level);

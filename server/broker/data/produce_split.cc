@@ -218,6 +218,21 @@ Status CheckKeyCondition(const RawItem& item, uint32_t records, const metadata::
   return item.partition ? Status() : metadata::CheckKeyDeterminesPartition(topic);
 }
 
+// Below the feature level, an older node would take such a batch for damaged when it splits it for a reader.
+Result<PreparedBatch> CheckNegativeTimestamps(Result<PreparedBatch> batch, const metadata::Image& image) {
+  if (!batch.ok() || batch->summary.min_timestamp_ms >= 0 || batch->summary.min_timestamp_ms == kNoTimestamp) return batch;
+  const Status level = metadata::CheckLevel("a timestamp before 1970", feature::kNegativeTimestamps.level, image);
+  if (level.ok()) return batch;
+  FLOTILLA_ASSIGN_OR_RETURN(const PreparedBatch plain, WithoutCodec(*std::move(batch)));
+  const int64_t min_ms = plain.summary.min_timestamp_ms;
+  uint32_t number = 0;
+  for (partition::RecordWalk walk(plain.records.view()); walk.Next() && walk.record().timestamp_ms != min_ms;) ++number;
+  return Refuse(Refusal::kTimestampOutOfRange, "record " + std::to_string(number) + ": " + std::string(level.message()))
+      .With("timestamp_ms", std::to_string(min_ms))
+      .With("limit_ms", uint64_t{0})
+      .With("record", number);
+}
+
 // --- Copies
 
 Result<partition::CopyAppend> CopyAppendOf(const RawCopyAppend& raw) {
@@ -251,7 +266,7 @@ Result<PreparedBatch> PrepareCopiedBatch(RawItem item, const metadata::Image& im
   const Result<partition::Codec> codec = CodecOfContent(batch, image);
   if (!codec.ok()) return codec.status();
   const partition::BatchClaims claims = ClaimsOf(batch, *codec);
-  return partition::PrepareBatch(*std::move(batch.content), claims);
+  return CheckNegativeTimestamps(partition::PrepareBatch(*std::move(batch.content), claims), image);
 }
 
 }  // namespace
@@ -350,7 +365,7 @@ Result<std::vector<ProducePart>> ProduceSplitter::Parts(RawItem item, const Targ
         "so send the number from InitProducer");
   }
   const partition::BatchClaims claims = ClaimsOf(*item.batch, *codec);
-  Result<PreparedBatch> batch = partition::PrepareBatch(*std::move(item.batch->content), claims);
+  Result<PreparedBatch> batch = CheckNegativeTimestamps(partition::PrepareBatch(*std::move(item.batch->content), claims), target.image);
   if (!batch.ok()) return batch.status();
   const std::optional<partition::KeyCondition> condition = KeyConditionOf(item);
   if (condition) FLOTILLA_RETURN_IF_ERROR(CheckKeyCondition(item, batch->summary.records, target.topic));

@@ -27,8 +27,9 @@ std::string DiskFullAdvice(const metadata::Image& image) {
          "the disk";
 }
 
-DiskSpaceGate::DiskSpaceGate(const MemberContext& member, uint64_t reserve_bytes, std::function<DiskSpace()> space)
-    : member_(member), reserve_bytes_(reserve_bytes), space_(std::move(space)) {
+DiskSpaceGate::DiskSpaceGate(const MemberContext& member, uint64_t reserve_bytes, std::function<DiskSpace()> space,
+                             std::function<std::optional<std::string>()> tier_warning)
+    : member_(member), reserve_bytes_(reserve_bytes), space_(std::move(space)), tier_warning_(std::move(tier_warning)) {
   member_.board.Register(this, &DiskSpaceGate::OnReport, {.name = kTellDiskRoom, .repeatable = true});
 }
 
@@ -50,11 +51,16 @@ std::optional<uint64_t> DiskSpaceGate::SpareBytes() const {
   return free_bytes - std::min(free_bytes, UpkeepFloorBytes());
 }
 
+std::string DiskSpaceGate::Advice() const {
+  const std::optional<std::string> warning = tier_warning_();
+  return warning ? "repair the object store, so that tiered records are evicted; " + *warning : DiskFullAdvice(member_.image());
+}
+
 Status DiskSpaceGate::CheckOwn(FreeSpace needed) const {
   if (free_space_ >= needed) return {};
   return Status(Reason::kDiskFull, "the disk of node " + std::to_string(member_.self.value()) + " has " +
                                        std::to_string(*free_bytes_ >> 20) + " MiB free, below its reserve of " +
-                                       std::to_string(reserve_bytes_ >> 20) + " MiB" + kNotAppended + DiskFullAdvice(member_.image()))
+                                       std::to_string(reserve_bytes_ >> 20) + " MiB" + kNotAppended + Advice())
       .With("node_id", member_.self.value())
       .With("free_bytes", *free_bytes_)
       .With("reserve_bytes", reserve_bytes_);
@@ -78,8 +84,8 @@ Status DiskSpaceGate::CheckMajority(GroupId group, FreeSpace needed) const {
     }
   }
   if (full.empty() || writing > voters.size() / 2) return {};
-  return Status(Reason::kDiskFull, "no majority of the replicas has free space: the disk is below its reserve on " + full + kNotAppended +
-                                       DiskFullAdvice(member_.image()))
+  return Status(Reason::kDiskFull,
+                "no majority of the replicas has free space: the disk is below its reserve on " + full + kNotAppended + Advice())
       .With("node_id", one_full.value());
 }
 

@@ -24,7 +24,9 @@ std::string DiskFullAdvice(const metadata::Image& image);
 
 class DiskSpaceGate final : public CallService, public partition::DiskGate {
  public:
-  DiskSpaceGate(const MemberContext& member, uint64_t reserve_bytes, std::function<DiskSpace()> space);
+  // `tier_warning` returns why tiered storage fails on this node, if it does.
+  DiskSpaceGate(const MemberContext& member, uint64_t reserve_bytes, std::function<DiskSpace()> space,
+                std::function<std::optional<std::string>()> tier_warning);
 
   Status Admit(GroupId group, partition::Need need) override;
   std::optional<uint64_t> SpareBytes() const override;
@@ -43,12 +45,14 @@ class DiskSpaceGate final : public CallService, public partition::DiskGate {
   void Measure();
   void Report();
   void OnReport(PendingCall call, const internal::v1::TellDiskRoomRequest& request);
+  std::string Advice() const;
   Status CheckOwn(FreeSpace needed) const;
   Status CheckMajority(GroupId group, FreeSpace needed) const;
 
   const MemberContext member_;
   const uint64_t reserve_bytes_;
   const std::function<DiskSpace()> space_;
+  const std::function<std::optional<std::string>()> tier_warning_;
   std::optional<uint64_t> free_bytes_;  // nothing: not known
   FreeSpace free_space_ = FreeSpace::kForRecords;
   raft::Tick report_at_ = raft::kNever;

@@ -198,7 +198,7 @@ Member::Member(const BrokerOptions& options, const BrokerSurroundings& around, s
       comparisons_(Context(), around.store, around.readers),
       set_aside_(Context(), comparisons_, around.set_aside, around.readers),
       clock_watch_(Context(), cluster_clock_),
-      disk_space_gate_(Context(), options.disk.reserve_bytes, options.disk_space),
+      disk_space_gate_(Context(), options.disk.reserve_bytes, options.disk_space, [this] { return tier_.Warning(); }),
       log_watch_(Context()),
       services_{&clock_watch_, &topic_calls_, &partition_calls_,   &cluster_calls_, &consume_calls_,    &key_calls_,       &producer_calls_,
                 &group_calls_, &lock_calls_,  &transaction_calls_, &queue_calls_,   &membership_calls_, &disk_space_gate_, &log_watch_,

@@ -32,6 +32,7 @@ TEST(TextTest, TimesAreReadInAllTheirForms) {
   EXPECT_EQ(ParseTime("-10m", 1'000'000), 400'000);
   EXPECT_EQ(ParseTime("yesterday", 0), std::nullopt);
   EXPECT_EQ(TimeText(1'700'000'000'123), "2023-11-14T22:13:20.123Z");
+  EXPECT_EQ(TimeText(-1500), "1969-12-31T23:59:58.500Z");
 }
 
 TEST(TextTest, HowLongRecordsAreKeptIsSaidWithUnits) {

@@ -235,7 +235,7 @@ TEST(KafkaRecordsTest, InvalidBatchesGetKafkasErrorCodes) {
       {KafkaBatch(record, {.attributes = BatchHeader::kControl, .records_count = 1}), ErrorCode::kInvalidRecord},
       {KafkaBatch(record, {.attributes = BatchHeader::kTransactional, .records_count = 1}), ErrorCode::kInvalidRecord},
       {KafkaBatch(record, {.attributes = 4, .records_count = 1}), ErrorCode::kUnsupportedCompressionType},
-      {KafkaBatch(record, {.base_timestamp = -2, .records_count = 1}), ErrorCode::kInvalidTimestamp},
+      {KafkaBatch(record, {.base_timestamp = -2, .records_count = 1}), ErrorCode::kNone},
       {KafkaBatch(record, {.producer_id = 1, .producer_epoch = 0, .records_count = 1}), ErrorCode::kInvalidRecord},
       {KafkaBatch(Hex("14 00 00 00 01 01 feffffff0f")), ErrorCode::kInvalidRecord},  // 2^31 - 1 headers
       {KafkaBatch(Hex("12 00 00 00 01 01 02 02ff 00")), ErrorCode::kInvalidRecord},  // a header key that is not UTF-8

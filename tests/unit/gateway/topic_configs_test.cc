@@ -179,6 +179,27 @@ TEST_F(TopicConfigsTest, AnOlderClusterGetsANewSettingOnlyIfItWouldHaveAnEffect)
   EXPECT_THAT(change.unset, testing::Not(testing::Contains("timestamp_behind_ms_max")));
 }
 
+TEST_F(TopicConfigsTest, ALocalRetentionOfMinusTwoLeavesTheLocalLogToTheRetention) {
+  settings_.defaults["local_retention_ms"] = "86400000";
+  own() = {{"kafka.local.retention.ms", "-2"}};  // as version 1.0.0 stored it
+  Set("retention.ms", "5000");
+  EXPECT_EQ(Reported("local.retention.ms"), "86400000");
+  Set("local.retention.ms", "-2");
+  EXPECT_EQ(own().at("local_retention_ms"), "-1");
+  EXPECT_EQ(Reported("local.retention.ms"), "-2");
+}
+
+TEST_F(TopicConfigsTest, AnOlderClusterGetsTheDefaultLocalRetentionOnlyWithTiering) {
+  std::vector<ConfigEdit> edits = {{"local.retention.ms", ConfigOperation::kSet, "-2"}};
+  SettingsChange change = *TranslateConfigEdits({}, edits);
+  EXPECT_EQ(OmitLevel9Defaults(change), "");
+  EXPECT_THAT(change.set, IsEmpty());
+  edits.push_back({"remote.storage.enable", ConfigOperation::kSet, "true"});
+  change = *TranslateConfigEdits({}, edits);
+  OmitLevel9Defaults(change);
+  EXPECT_EQ(change.set.at("local_retention_ms"), "-1");
+}
+
 TEST_F(TopicConfigsTest, AnUnknownConfigCanBeDeletedButNotSet) {
   EXPECT_EQ(TrySet("retention_ms", "5000").reason(), kUnknownConfigReason);
   own() = {{"retention_ms", "5000"}};

@@ -128,8 +128,10 @@ TEST(RecordSetTest, LimitsAreNamedWithTheValue) {
               HasSubstr("LIMIT_EXCEEDED: 3 headers in record 0; the limit is 2"));
 }
 
-TEST(RecordSetTest, ATimeBefore1970IsRefused) {
-  EXPECT_THAT(Complaint(EncodeSet({{.timestamp_ms = -5}})), HasSubstr("TIMESTAMP_OUT_OF_RANGE: record 0 has the timestamp -5"));
+TEST(RecordSetTest, ATimestampMayBeNegativeUnlessItStandsForNone) {
+  EXPECT_EQ(Complaint(EncodeSet({{.timestamp_ms = -5}})), "OK");
+  EXPECT_THAT(Complaint(EncodeSet({{.timestamp_ms = -1}})), HasSubstr("TIMESTAMP_OUT_OF_RANGE: record 0 has the timestamp -1"));
+  EXPECT_THAT(Complaint(EncodeSet({{.timestamp_ms = INT64_MIN}})), HasSubstr("TIMESTAMP_OUT_OF_RANGE"));
 }
 
 TEST(RecordSetTest, TheSetFromARecordOnIsASetAgain) {

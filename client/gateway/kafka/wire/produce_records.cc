@@ -67,9 +67,6 @@ std::optional<BatchError> CheckCompression(Compression compression, int16_t api_
 }
 
 std::optional<BatchError> CheckRecord(const ParsedRecord& record) {
-  if (record.timestamp_ms < kafka_batch::kNoTimestamp) {
-    return BatchError{.code = ErrorCode::kInvalidTimestamp, .message = "timestamp " + std::to_string(record.timestamp_ms) + " is negative"};
-  }
   for (const ParsedRecord::Header& header : record.headers) {
     if (!IsUtf8(header.key)) return InvalidRecord("a header key is not UTF-8");
   }

@@ -89,7 +89,6 @@ bool ReadFlotillaRecord(std::string_view bytes, int64_t append_timestamp_ms, Par
       if (record.headers.size() == size_t{kRecordHeadersMax}) return false;
       if (!ReadFlotillaHeader(walk.bytes(), record.headers.emplace_back())) return false;
     } else if (walk.field() == fields::kRecordTimestamp && walk.is_number()) {
-      if (walk.number() < 0) return false;
       record.timestamp_ms = walk.number();
     } else if (walk.field() == fields::kRecordNoTimestamp && walk.is_number()) {
       no_timestamp = walk.number() != 0;

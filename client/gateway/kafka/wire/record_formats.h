@@ -21,7 +21,7 @@ void WriteBatchHeader(const BatchHeader& header, char* batch, size_t size);
 // Appends the record, unless that would make `out` larger than `size_max`.
 bool AppendKafkaRecord(const ParsedRecord& record, int64_t base_timestamp, int32_t offset_delta, size_t size_max, OutputBuffer& out);
 
-// Parses a serialized flotilla.v1.Record. False if it is malformed or has a negative timestamp. A record without a timestamp gets
+// Parses a serialized flotilla.v1.Record. False if it is malformed. A record without a timestamp gets
 // `append_timestamp_ms`, unless it has `no_timestamp`.
 bool ReadFlotillaRecord(std::string_view bytes, int64_t append_timestamp_ms, ParsedRecord& record);
 
