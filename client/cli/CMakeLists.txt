@@ -4,10 +4,11 @@ find_package(nlohmann_json REQUIRED)
 
 flotilla_library(
   flotilla_cli_program
-  SOURCES acl_commands.cc
+  SOURCES account_text.cc
+          acl_commands.cc
           admin_text.cc
           auth_commands.cc
-          account_text.cc backup_commands.cc
+          backup_commands.cc
           backup_place.cc
           backup_text.cc
           balance_command.cc
