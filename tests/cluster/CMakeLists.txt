@@ -52,7 +52,8 @@ if(TARGET flotillad AND TARGET flotilla_cli)
   flotilla_scenes(light access_transfer copies providers provider_refresh provider_shapes)
   flotilla_scenes(light backup backup_manual backup_s3)
   flotilla_scenes(light mirror mirror_manual mirror_streams)
-  flotilla_scenes(light tier tier_copies tier_store)
+  flotilla_scenes(light tier tier_copies tier_store tier_accounts)
+  flotilla_scenes(light copy_chains)
   # The longest first.
   flotilla_scenes(scene nodes moves groups tls life producers recovery growth consumers metadata_recovery until_end upheaval bank
                   volumes)

@@ -49,6 +49,13 @@ class BackupManualTest(AccessScene):
         written = re.findall(r"^(\w+){place=", (self.folder / "production.prom").read_text(), re.M)
         self.assertCountEqual(written, re.findall(r"`(flotilla_backup_\w+)`", section))
 
+    def test_a_backup_says_if_its_user_does_not_see_everything(self):
+        self.client.create_topic("visible", 1, 1)
+        narrow = self.make_user("narrow", "read,describe topic:visible")
+        self.assertIn("may not describe all topics", self.attempt(f"backup create {self.folder}/narrow", narrow).stderr)
+        self.assertNotIn("may not describe", self.attempt(f"backup create {self.folder}/whole").stderr)
+        self.do("topic delete visible --now --yes")
+
     def test_every_example_works(self):
         create_copy(self.client, "orders", replication_factor=1)
         self.assert_written(send(self.client, "orders", copy_item(0, 0, b"long ago"))[0])

@@ -233,6 +233,41 @@ class BackupTest(BackupScene):
         self.backup("restore", "--topics", self.topic)
         self.assert_restored()
 
+    def test_a_restore_advises_to_skip_a_damaged_block_and_then_has_all_others(self):
+        self.create_topic()
+        self.write_megabytes(4)
+        self.create()
+        data = self.data_files()[0]
+        damaged = bytearray(data.read_bytes())
+        damaged[len(damaged) // 2] ^= 1
+        data.write_bytes(damaged)
+        self.assertIn("--skip-damaged", self.backup("restore", code=1))
+        for _ in range(2):
+            (hole,) = json.loads(self.backup("restore", "--skip-damaged", "-o", "json", code=8).splitlines()[0])["holes"]
+        start, end, records = contents(self.cluster, self.topic)[0]
+        intact = [record for record in records if not hole["first_offset"] <= record[0] < hole["end_offset"]]
+        self.assertEqual((hole["kind"], contents(self.target, self.topic)[0]), ("COPY_HOLE_KIND_DAMAGED", (start, end, intact)))
+        self.assertGreater(len(intact), len(records) // 3)
+        again = ["backup", "create", self.folder / "again", "--topics", self.topic]
+        self.assertIn("mirror resolve", self.run_on(self.target, *again, code=8))
+        self.run_on(self.target, "mirror", "resolve", "--to", self.target.addresses(), "--topics", self.topic, "--accept", "--yes")
+        self.run_on(self.target, *again)
+
+    def test_a_backup_reuses_the_files_of_one_that_has_failed(self):
+        self.create_topic(transactions="true")
+        self.write_megabytes(4)
+        producer = TransactionalProducer(self.client, self.topic)
+        producer.begin()
+        self.assert_written(producer.write(self.topic, b"open"))
+        self.assertIn("the next backup reuses", self.backup("create", "--topics", self.topic, "--wait", "2s", code=7))
+        producer.end(commit=True)
+        created = self.create()
+        self.assertLess(created["added_bytes"], created["size_bytes"] / 2)
+        self.assertEqual(list(self.place.glob("checkpoints/*")), [])
+        self.backup("prune", "--keep", 1, "--yes")
+        self.backup("restore")
+        self.assert_restored()
+
     def test_a_killed_restore_resumes_with_its_backup(self):
         self.create_topic()
         self.write_megabytes(4)

@@ -193,13 +193,28 @@ class MirrorFromKafkaTest(EngineScene):
         self.assertGreaterEqual(self.client.fetch("old.deleted").batches[0].append_timestamp_ms, now_ms - 3_600_000)
         self.assertEqual(described(self.client, "old.compacted").config["compaction_lag_ms_min"], lag_ms)
 
-    def test_a_header_name_with_a_nul_stops_its_partition(self):
-        self.kafka.create_topic("nul")
-        with KafkaConnection(self.kafka.address) as connection:  # confluent_kafka would truncate the name
-            self.assertEqual(raw_produce(connection, "nul", record_batch(b"value", headers=[(b"cut\0off", b"1")])).error, 0)
-        done = self.mirror("run", "--topics", "nul", "--until-end", "--timeout", "3s")
-        self.assertIn("NUL character", done.stderr)
-        self.assertEqual((done.returncode != 0, self.client.values("nul")), (True, []))
+    def test_a_header_name_in_latin_1_or_with_a_nul_stops_its_partition_until_it_is_skipped(self):
+        self.kafka.create_topic("names")
+        with KafkaConnection(self.kafka.address) as connection:  # confluent_kafka would refuse or truncate the names
+            for name in (b"first", "größe".encode("latin-1"), b"between", b"cut\0off", b"last"):
+                self.assertEqual(raw_produce(connection, "names", record_batch(name, headers=[(name, b"1")])).error, 0)
+        run = ("run", "--topics", "names", "--until-end")
+        accept = ("mirror", "resolve", "--to", self.cluster.addresses(), "--topics", "names", "--accept", "--yes")
+        for offset, copied in ((1, [b"first"]), (3, [b"first", b"between"])):
+            done = self.mirror(*run)
+            self.assertIn(f"offset {offset} was not representable", done.stdout + done.stderr)
+            self.assertEqual((done.returncode, self.client.values("names")), (UNHEALTHY, copied))
+            said(run_cli(*accept))
+        said(self.mirror(*run))
+        said(self.mirror("verify", "--topics", "names"))
+        self.assertEqual(self.client.values("names"), [b"first", b"between", b"last"])
+
+    def test_a_timestamp_before_1970_is_kept(self):
+        self.kafka.create_topic("early")
+        with KafkaConnection(self.kafka.address) as connection:
+            self.assertEqual(raw_produce(connection, "early", record_batch(b"v", timestamp_ms=-5000)).error, 0)
+        said(self.mirror("run", "--topics", "early", "--until-end"))
+        self.assertEqual([record.timestamp_ms for _, record in self.client.read("early")[0]], [-5000])
 
     def test_a_topic_that_has_outgrown_its_copy_stops_and_writes_after_a_promotion_are_reported(self):
         for topic in ("outgrown", "promoted"):

@@ -1,0 +1,197 @@
+"""What reads the object store reports each offset that it cannot deliver, and sees changes that no record has followed."""
+import base64
+import json
+import re
+import shutil
+
+from backup_scene import commit, committed, contents
+from gateway_scene import GatewayCluster
+from http_api_test import HTTP
+from mirror_scene import RunningCommand, described
+from nodes import Cluster, wait_until
+from open_transactions import TransactionalProducer
+from scene import main
+from schema_scene import ORDER, RegistryCalls, avro_order, framed, json_lines
+from secured import run_cli
+from tier_scene import TierScene, details_of, some_values, wait_until_evicted, with_flipped_bit
+
+
+def offsets_of(path):
+    first, end = map(int, path.name.split("-")[:2])
+    return first, end
+
+
+class AccountScene(TierScene):
+    def listed(self, topics=None):
+        """[(topic, start offset, end offset)], by partition."""
+        done = run_cli("tier", "list", self.place, "--topics", topics or self.topic, "-o", "json")
+        return [(one["topic"], one["log_start_offset"], one["end_offset"]) for one in json.loads(done.stdout or "{}").get("partitions", [])]
+
+    def on_store(self, cluster, verb, *options, code=0):
+        return self.run_on(cluster, "tier", verb, self.place, "--topics", self.topic + "*", *options, code=code)
+
+
+class StoredTopicsTest(AccountScene):
+    def test_an_undeleted_topic_and_its_successor_are_both_verified_and_restored(self):
+        self.create_tiered()
+        values, damaged, old = self.write_and_evict(), self.objects()[0], self.topic + "-old"
+        self.run_on(self.cluster, "topic", "delete", self.topic, "--yes")
+        self.create_tiered()
+        self.write_and_evict(1)
+        self.run_on(self.cluster, "topic", "undelete", self.topic, "--as", old)
+        wait_until("both have their names", lambda: self.listed(self.topic + "*") == [(self.topic, 0, 1), (old, 0, 200)])
+        new = self.enterContext(Cluster(1))
+        self.on_store(new, "restore")
+        self.assertEqual(new.nodes[0].client.values(old), values)
+        damaged.write_bytes(with_flipped_bit(damaged.read_bytes()))
+        self.assertIn(damaged.name, self.on_store(None, "verify", code=1))
+
+    def test_added_partitions_and_a_wholly_trimmed_log_are_restored_without_a_new_record(self):
+        self.create_tiered()
+        self.write_and_evict(20)
+        self.run_on(self.cluster, "topic", "trim", self.topic, "-p", 0, "--before", 20, "--yes")
+        self.run_on(self.cluster, "topic", "alter", self.topic, "--partitions", 4, "--yes")
+        wait_until("the store knows", lambda: self.listed() == [(self.topic, 20, 20), *[(self.topic, 0, 0)] * 3] and not self.objects())
+        new = self.enterContext(Cluster(1))
+        self.on_store(new, "restore")
+        self.assertEqual(described(new.nodes[0].client, self.topic).partition_count, 4)
+        self.assert_written(new.nodes[0].client.write(self.topic, b"next"), base_offset=20)
+
+    def test_verify_finds_a_missing_folder_and_with_the_cluster_a_missing_newest_object(self):
+        self.create_tiered(2)
+        self.write(some_values(5), partition=1)
+        self.write_and_evict()
+        self.on_store(self.cluster, "verify", "--cluster")
+        newest = self.objects()[-1]
+        newest.unlink()
+        self.assertIn(f"offsets {offsets_of(newest)[0]} to 199", self.on_store(self.cluster, "verify", "--cluster", code=1))
+        shutil.rmtree(self.objects(1)[0].parent)
+        self.assertIn("partition 1: its folder is missing", self.on_store(None, "verify", code=1))
+
+    def test_an_export_waits_for_an_open_transaction_or_names_what_is_behind_it(self):
+        self.create_topic(config={"transactions": "true"})
+        self.write([b"before"] * 10)
+        producer = TransactionalProducer(self.client, self.topic)
+        producer.begin()
+        self.assert_written(producer.write(self.topic, b"open"))
+        self.write([b"behind"] * 100)
+        self.assertIn("offsets 10 to 110 were behind an open", self.run_on(self.cluster, "export", self.topic, "--timeout", "1s", code=8))
+        file = self.folder / "waited.jsonl"
+        export = RunningCommand(self.folder, ["-b", self.cluster.addresses(), "export", self.topic, "--to", file])
+        self.addCleanup(export.kill)
+        export.wait_for_log("waiting for open transactions")
+        producer.end(commit=False)
+        self.assertEqual((export.process.wait(60), len(file.read_text().splitlines())), (0, 110))
+
+
+class ReadReplicaTest(AccountScene):
+    def setUp(self):
+        super().setUp()
+        self.replica = self.enterContext(Cluster(1))
+        self.copy = self.replica.nodes[0].client
+
+    def mirror(self, *arguments, code=0):
+        return self.run_on(None, "mirror", *arguments, "--to", self.replica.addresses(), "--topics", self.topic, code=code)
+
+    def catch_up(self, *options, code=0):
+        return self.mirror("run", "--from", self.place, "--until-end", *options, code=code)
+
+    def test_it_follows_a_retention_that_no_record_has_followed(self):
+        self.create_tiered(retention_ms="1h")
+        self.write_and_evict(20)
+        self.alter("retention_ms=-1")
+        wait_until("it keeps all", lambda: self.catch_up() and described(self.copy, self.topic).config["retention_ms"] == "-1")
+
+    def test_it_waits_for_a_late_object(self):
+        self.create_tiered()
+        values, late = self.write_and_evict(), self.objects()[1]
+        away = late.rename(self.folder / late.name)
+        first, end = offsets_of(late)
+        self.assertIn(f"offsets {first} to {end - 1} were in no file", self.catch_up(code=9))
+        self.assertIn("in no file", self.mirror("status", code=9))
+        self.mirror("verify", "--from", self.place, code=9)
+        away.rename(late)
+        self.catch_up()
+        self.mirror("status")
+        self.assertEqual(self.copy.values(self.topic), values)
+
+    def test_it_skips_a_lost_object_once_that_is_accepted_and_its_own_mirror_knows(self):
+        self.create_tiered()
+        values, lost = self.write_and_evict(), self.objects()[1]
+        lost.unlink()
+        first, end = offsets_of(lost)
+        self.catch_up(code=9)
+        self.mirror("resolve", "--accept", "--yes")
+        self.catch_up()
+        self.assertEqual(self.copy.values(self.topic), values[:first] + values[end:])
+        second = self.enterContext(Cluster(1))
+        self.run_on(None, "mirror", "run", "--from", self.replica.addresses(), "--to", second.addresses(), "--until-end")
+        holes = described(second.nodes[0].client, self.topic).copy.holes
+        self.assertEqual([(hole.first_offset, hole.end_offset) for hole in holes], [(first, end)])
+
+    def test_its_lag_is_unknown_and_a_promotion_claims_no_committed_offsets(self):
+        self.create_tiered()
+        self.write_and_evict(20)
+        self.catch_up()
+        (status,) = json.loads(self.mirror("status", "-o", "json"))["topics"]
+        self.assertFalse({"lag_records", "lag_ms"} & status.keys(), status)
+        promoted = run_cli("mirror", "promote", "--to", self.replica.addresses(), "--topics", self.topic, "--yes")
+        self.assertIn("an unknown number of the newest records", promoted.stderr)
+        self.assertIn("committed offsets were never copied", promoted.stderr)
+
+
+class RolledBackClusterTest(AccountScene):
+    def test_verify_names_the_records_that_a_later_history_hides_and_its_advice_exports_them(self):
+        self.create_tiered()
+        common, node, image = self.write_and_evict(20), self.nodes[0], self.folder / "image"
+        node.stop()
+        shutil.copytree(node.data_dir, image)
+        self.cluster.heal()
+        hidden = self.write(some_values(20, seed=2))
+        wait_until_evicted(self.client, self.topic)
+        node.stop()
+        shutil.rmtree(node.data_dir)
+        shutil.copytree(image, node.data_dir)
+        self.cluster.heal()
+        while details_of(self.client, self.topic)[0].partition.leader_epoch <= max(int(path.name.split("-")[2]) for path in self.objects()):
+            node.stop()
+            self.cluster.heal()
+        self.write_and_evict(40)
+        advice = re.search(r"--max-epoch \d+", self.on_store(None, "verify", code=1))[0]
+        exported = json_lines(self.run_on(None, "export", "--from", self.place, "--base64", *advice.split()))
+        self.assertEqual([base64.b64decode(one["value"]["base64"]) for one in exported], common + hidden)
+
+
+class LostClusterTest(RegistryCalls, AccountScene):
+    GATEWAYS = 1
+    GATEWAY_SETTINGS = HTTP
+
+    def test_a_backup_and_the_store_give_the_newest_records_of_either(self):
+        self.create_tiered()
+        schema_id = self.register(self.topic + "-value", ORDER)
+        self.write([framed(schema_id, avro_order(1, "Ada"))])
+        self.client.create_topic("paused", 1, 1, config={"tiering": "paused"})
+        self.client.write("paused", b"only in the backup")
+        commit(self.cluster, "billing", self.topic, 1)
+        backups = self.folder / "backups"
+        self.run_on(self.cluster, "backup", "create", backups)
+        self.write([framed(schema_id, avro_order(2, "Bea"))])
+        self.client.create_topic("later", 1, 1, config={"tiering": "on", "upload_interval_ms": "1000"})
+        self.client.write("later", b"only in the store")
+        wait_until_evicted(self.client, self.topic)
+        wait_until("it is uploaded", lambda: details_of(self.client, "later")[0].tier.uploaded_end_offset == 1)
+
+        new = self.enterContext(GatewayCluster(1, [HTTP]))
+        for _ in range(2):
+            self.run_on(new, "backup", "restore", backups, "--tier", self.place)
+            self.run_on(new, "tier", "restore", self.place)
+        for topic in (self.topic, "paused", "later"):
+            self.assertEqual(contents(new, topic), contents(self.cluster, topic))
+        self.assertEqual(committed(new, "billing", self.topic), [(1, b"")])
+        new.add_gateway().start()
+        decoded = json_lines(self.run_on(new, "consume", self.topic, "--decode", "--until-end"))
+        self.assertEqual([order["name"] for order in decoded], ["Ada", "Bea"])
+
+
+if __name__ == "__main__":
+    main()
