@@ -51,6 +51,8 @@ const ApiMethod* ApiMethodOf(const Message& request) {
 
 std::string PathOf(const ApiMethod& method) { return "/" + method.service()->full_name() + "/" + method.name(); }
 
+bool NeedsNoCredentials(const ApiMethod& method) { return TraitsOf(method).anonymous(); }
+
 bool IsReadOnly(const ApiMethod& method, const Message& request) {
   return TraitsOf(method).idempotency() == v1::IDEMPOTENCY_READ_ONLY || IsSet(request, "validate_only");
 }

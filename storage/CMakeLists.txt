@@ -1,6 +1,4 @@
-# base and log hold the vocabulary and the contracts; rocks and memory are the two implementations; tls has keys and
-# certificates; objects reaches object stores, oidc identity providers, tier has the formats of tiered storage, and kafka reads Kafka's
-# record batches.
+# README.md says what each folder is for.
 # Only rocks sees RocksDB, and nobody through its headers.
 flotilla_library(
   flotilla_base
@@ -20,6 +18,7 @@ flotilla_library(
 
 add_subdirectory(tls)
 if(NOT FLOTILLA_CLIENT_ONLY)
+  add_subdirectory(http)
   add_subdirectory(kafka)
   add_subdirectory(memory)
   add_subdirectory(objects)

@@ -89,7 +89,7 @@ flotilla_library(
           watch.cc
   HEADERS light
   PUBLIC flotilla_text flotilla_client flotilla_messages
-  PRIVATE flotilla_config_syntax flotilla_copy flotilla_gateway_schemas flotilla_http flotilla_local_console flotilla_metrics flotilla_oidc_curl
+  PRIVATE flotilla_config_syntax flotilla_copy flotilla_gateway_schemas flotilla_http flotilla_local_console flotilla_metrics flotilla_http_client flotilla_oidc
           flotilla_tls flotilla_version CLI11::CLI11 nlohmann_json::nlohmann_json)
 # CLI11's header takes 9 s to compile, for each source that includes it.
 if(NOT FLOTILLA_UNITY)

@@ -14,6 +14,7 @@ namespace {
 
 // Below the default of --timeout, so that --until-end outlasts the session of a killed member.
 constexpr Duration kGroupSessionTimeout = std::chrono::seconds(15);
+constexpr Duration kSilentWaitMax = std::chrono::seconds(1);
 constexpr Duration kReaderGrace = std::chrono::seconds(1);
 // A pipe does not signal that it has become empty.
 constexpr Duration kPipeCheckMin = std::chrono::microseconds(100);
@@ -51,6 +52,17 @@ std::string WhyNothingIsAssigned(Session& session, const GroupConsumeOptions& op
   return others + " have them all";
 }
 
+// While it lives: says what the command waits for, if that goes on for a second after an interrupt.
+std::jthread ExplainWaitAfterInterrupt(Session& session, std::string purpose) {
+  return std::jthread([&session, what = std::move(purpose)](const std::stop_token& stop) {
+    for (Duration waited{}; waited < kSilentWaitMax; waited += session.interrupted() ? kPipeCheckMax : Duration::zero()) {
+      if (stop.stop_requested()) return;
+      std::this_thread::sleep_for(kPipeCheckMax);
+    }
+    session.Prompt("waiting for the cluster, to " + what + "; press Ctrl-C again to end at once");
+  });
+}
+
 // A self-fetching member that stores the offsets of what the reader has taken.
 class PrintingMember {
  public:
@@ -71,6 +83,7 @@ class PrintingMember {
     options.on_revoked = [this](const Partitions& revoked) { OnRevoked(revoked); };
     options.on_lost = [this](const Partitions& lost) { Forget(lost); };
     options.on_notice = [this](const client::GroupNotice& notice) { OnNotice(notice); };
+    const std::jthread notice = ExplainWaitAfterInterrupt(session_, "join group " + options_.group);
     FLOTILLA_ASSIGN_OR_RETURN_ERROR(auto consumer, client::GroupConsumer::Open(session_.client(), options));
     consumer_ = std::move(consumer);
     return {};
@@ -84,6 +97,7 @@ class PrintingMember {
     output_.DropUnwritten();
     GiveReaderGrace(session_, output_, [this] { StoreOffsets(); });
     leaving_ = true;
+    const std::jthread notice = ExplainWaitAfterInterrupt(session_, "commit the offsets and leave group " + options_.group);
     const client::Error closed = consumer_->Close(session_.timeout());
     return failed.ok() ? closed : failed;
   }

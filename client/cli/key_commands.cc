@@ -10,6 +10,7 @@
 #include "client/text/record_text.h"
 #include "client/text/text.h"
 #include "flotilla/v1/consume.pb.h"
+#include "proto/methods.h"
 
 namespace flotilla::cli {
 namespace {
@@ -66,7 +67,7 @@ int GetKey(Session& session, const KeyOptions& options) {
   request.set_stale_ok(options.stale_ok);
   if (options.partition) request.set_partition(*options.partition);
   v1::LookupResponse response;
-  const client::Error failure = client::CallForResult(session.client(), "/flotilla.v1.ConsumeService/Lookup", client::CallEffect::kReads,
+  const client::Error failure = client::CallForResult(session.client(), PathOf<v1::LookupRequest>(), client::CallEffect::kReads,
                                                       request, &response, session.Interruptible(ReportingRetries(session)));
   if (!failure.ok()) return session.interrupted() ? kExitInterrupted : session.Fail(failure);
   const v1::LookupResult& result = response.results(0);

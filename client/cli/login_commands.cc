@@ -10,7 +10,7 @@
 #include "client/cli/stored_login.h"
 #include "client/text/text.h"
 #include "storage/base/text.h"
-#include "storage/oidc/curl_http.h"
+#include "storage/oidc/oauth.h"
 #include "storage/oidc/jwt.h"
 #include "storage/tls/digests.h"
 
@@ -49,7 +49,7 @@ bool PauseForProvider(const Session& session, double seconds) {
 
 client::Result<oidc::Json> RunDeviceFlow(Session& session, const v1::SignInProvider& provider, const std::string& client_secret) {
   if (provider.device_authorization_endpoint().empty()) return SignInFailed("the provider has no device flow; use --token-file");
-  const oidc::Http http = oidc::CurlHttp([&session] { return session.interrupted(); });
+  const oidc::Http http = http_client::NewSender([&session] { return session.interrupted(); });
   // Keycloak requires PKCE in this flow too, if the client enforces it. Others ignore it.
   const std::string verifier = oidc::ToBase64Url(tls::SecretBytes(32));
   const flotilla::Result<oidc::Json> begun =

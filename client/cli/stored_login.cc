@@ -4,7 +4,7 @@
 
 #include "flotilla/v1/security.pb.h"
 #include "storage/base/text.h"
-#include "storage/oidc/curl_http.h"
+#include "storage/oidc/oauth.h"
 #include "storage/oidc/jwt.h"
 
 namespace flotilla::cli {
@@ -55,7 +55,7 @@ client::Error Refresh(const LoginToken& source, StoredLogin& login) {
   const int64_t pause_ms = ParseNumber<int64_t>(login.retry_at_ms).value_or(0) - SystemClock().WallMillis();
   if (pause_ms > 0 && pause_ms <= kRefreshBackoffMs) return RefreshFailed("the provider has just failed, or limits its requests");
   const flotilla::Result<oidc::Json> response =
-      oidc::PostForm(oidc::CurlHttp([] { return false; }), {.url = login.token_endpoint, .ca_certificates = login.ca_certificates},
+      oidc::PostForm(http_client::NewSender([] { return false; }), {.url = login.token_endpoint, .ca_certificates = login.ca_certificates},
                      {{"grant_type", "refresh_token"},
                       {"client_id", login.client_id},
                       {"client_secret", login.client_secret},

@@ -11,12 +11,14 @@ flotilla_library(
           coordination.cc
           discovery.cc
           error.cc
+          failure_detector.cc
           group_consumer.cc
           group_consumer_core.cc
           group_membership.cc
           group_places.cc
           identity.cc
           key_watch.cc
+          node_monitor.cc
           produce_batch.cc
           produce_encoder.cc
           produce_lane.cc

@@ -11,6 +11,7 @@
 
 #include "client/cpp/discovery.h"
 #include "client/cpp/identity.h"
+#include "client/cpp/node_monitor.h"
 #include "flotilla/v1/security.pb.h"
 #include "proto/methods.h"
 #include "storage/base/utf8.h"
@@ -18,8 +19,8 @@
 namespace flotilla::client {
 namespace {
 
-constexpr Duration kBackoffMin = std::chrono::milliseconds(20);
-constexpr Duration kBackoffMax = std::chrono::milliseconds(500);
+// Of the retry loop that runs on this thread, once it retries.
+thread_local MonotonicTime enclosing_deadline = MonotonicTime::max();
 
 // What gRPC itself knows how to look up, such as "dns:///a:9650" and "unix:/run/flotilla.sock": taken as it is.
 constexpr std::array<std::string_view, 7> kTargetKinds = {"dns:", "unix:", "unix-abstract:", "ipv4:", "ipv6:", "vsock:", "xds:"};
@@ -116,7 +117,8 @@ Result<std::vector<std::string>> BrokersOf(const ClientOptions& options, const E
   return ParseBrokers(options.brokers);
 }
 
-// Null: the request has a request_id already, or cannot have one.
+}  // namespace
+
 std::unique_ptr<google::protobuf::Message> WithRequestId(const google::protobuf::Message& request) {
   const google::protobuf::FieldDescriptor* field = request.GetDescriptor()->FindFieldByName("request_id");
   if (field == nullptr || request.GetReflection()->HasField(request, field)) return nullptr;
@@ -125,8 +127,6 @@ std::unique_ptr<google::protobuf::Message> WithRequestId(const google::protobuf:
   copy->GetReflection()->SetString(copy.get(), field, NewRequestId());
   return copy;
 }
-
-}  // namespace
 
 bool WorthAnotherAttempt(const Error& error, bool idempotent) {
   if (error.reason() == reasons::kNotInitialized) return false;  // somebody has to act first
@@ -201,6 +201,7 @@ Client::Client(ClientOptions options)
       view_(clock_, brokers_.ok() ? *brokers_ : std::vector<std::string>()),
       identity_(brokers_.ok() ? IdentityOf(*this) : nullptr),
       discovery_(std::make_shared<Discovery>(*this)),
+      monitor_(std::make_shared<NodeMonitor>(*this, identity_)),
       worker_([this] { RunTasks(); }) {}
 
 bool Client::logs_in() const { return !options_.user.empty() || UsesProvider(options_); }
@@ -231,7 +232,9 @@ std::shared_ptr<Connection> Client::ConnectionTo(const std::string& address) {
 std::shared_ptr<Connection> Client::NewConnection(const std::string& address) const {
   ConnectionOptions options = options_.connection;
   if (std::string name = discovery_->AuthorityOf(address); !name.empty()) options.authority = std::move(name);
-  return std::make_shared<Connection>(address, options, tls_keys_.ok() ? *tls_keys_ : nullptr, identity_);
+  auto connection = std::make_shared<Connection>(address, options, tls_keys_.ok() ? *tls_keys_ : nullptr, identity_);
+  monitor_->Watch(*connection);
+  return connection;
 }
 
 void Client::Post(std::function<void()> task) {
@@ -278,57 +281,64 @@ Error Client::Call(const google::protobuf::Message& request, google::protobuf::M
 Error Client::Call(const std::string& method, const google::protobuf::MessageLite& request, google::protobuf::MessageLite* response,
                    const CallOptions& options) {
   if (!brokers_.ok()) return brokers_.error();
-  const Duration timeout = options.timeout.value_or(options_.call_timeout);
-  const MonotonicTime deadline = clock_.Now() + timeout;
+  const MonotonicTime deadline = DeadlineOf(options);
   const std::string bytes = request.SerializeAsString();
-  Duration backoff = kBackoffMin;
-  Error last(ErrorCode::kDeadlineExceeded, reasons::kDeadlineExceeded, Retry::kSafe, "the deadline expired before the call was sent");
+  const auto attempt = [&] {
+    const Result<std::string> answer = CallOnce(method, bytes, options, deadline);
+    if (!answer.ok() || response->ParseFromString(*answer)) return answer.error();
+    return Error(ErrorCode::kInternal, reasons::kCorruptMessage, Retry::kIfIdempotent,
+                 "the answer to " + method + " does not decode; is that a Flotilla broker?");
+  };
+  return WithRetries(attempt, options);
+}
+
+MonotonicTime Client::DeadlineOf(const CallOptions& options) const {
+  return std::min(enclosing_deadline, clock_.Now() + options.timeout.value_or(options_.call_timeout));
+}
+
+Error Client::WithRetries(const std::function<Error()>& attempt, const CallOptions& options) {
+  const MonotonicTime deadline = DeadlineOf(options);
+  Backoff backoff;
   Error said;  // by a broker, lately
-  std::map<std::string, Error> unreachable;
-  while (true) {
-    const std::vector<std::string> candidates = options.address.empty() ? view_.Addresses() : std::vector<std::string>{options.address};
-    if (candidates.empty()) {
-      return Error(ErrorCode::kInvalidArgument, reasons::kInvalidArgument, Retry::kNever,
-                   "no broker is given; name at least one as HOST:PORT");
-    }
-    const auto untried = std::find_if(candidates.begin(), candidates.end(), [&](const std::string& c) { return !unreachable.contains(c); });
-    if (untried == candidates.end()) {
-      std::string all;
-      for (const auto& [address, error] : unreachable) all += "\n  " + std::string(error.message());
-      return Error(ErrorCode::kUnavailable, reasons::kUnreachable, Retry::kSafe, "no broker can be reached:" + all);
-    }
-    if (identity_ != nullptr && method != kLoginMethod) {
-      if (const auto secret = identity_->Secret(deadline - clock_.Now()); !secret.ok()) return WithWhatWasSaid(secret.error(), said);
-    }
-    const Duration left = deadline - clock_.Now();
-    if (left <= Duration::zero()) return WithWhatWasSaid(last, said);
-    const std::string address = *untried;
-    const Duration attempt = options.idempotent && options.address.empty() ? std::min(left, options_.attempt_timeout) : left;
-    Result<std::string> answer = ConnectionTo(address)->Call(method, bytes, attempt, {}, options.should_cancel);
-    if (answer.ok()) {
-      view_.Reached(address);
-      if (response->ParseFromString(*answer)) return {};
-      return Error(ErrorCode::kInternal, reasons::kCorruptMessage, Retry::kIfIdempotent,
-                   address + ": the answer to " + method + " does not decode; is that a Flotilla broker?");
-    }
+  for (Error error = attempt(); !error.ok();) {
     if (options.should_cancel && options.should_cancel()) {
       return Error(ErrorCode::kCancelled, "INTERRUPTED", Retry::kIfIdempotent, "interrupted; a request in flight may still be applied");
     }
-    last = answer.error();
-    if (!options.address.empty() || !WorthAnotherAttempt(last, options.idempotent)) return WithWhatWasSaid(last, said);
-    if (last.reason() != reasons::kDeadlineExceeded && last.reason() != reasons::kUnreachable) said = last;
-    if (last.reason() == reasons::kUnreachable) {
-      unreachable.emplace(address, last);
-      view_.Avoid(address);
-      continue;  // the next one at once
-    }
-    if (last.code() == ErrorCode::kUnavailable || last.code() == ErrorCode::kDeadlineExceeded) view_.Avoid(address);
-    const Duration pause = std::max(backoff, last.retry_after());
-    if (clock_.Now() + pause >= deadline) return WithWhatWasSaid(last, said);
-    if (options.on_retry) options.on_retry(last);
-    std::this_thread::sleep_for(pause);
-    backoff = std::min(backoff * 2, kBackoffMax);
+    const std::optional<Duration> pause = backoff.BeforeRetry(error, options.idempotent, deadline - clock_.Now());
+    if (!pause || error.reason() == reasons::kUnreachable || !options.address.empty() || stopping_) return WithWhatWasSaid(error, said);
+    if (error.reason() != reasons::kDeadlineExceeded) said = error;
+    if (options.on_retry) options.on_retry(error);
+    std::this_thread::sleep_for(*pause);
+    const MonotonicTime outer = std::exchange(enclosing_deadline, deadline);
+    error = attempt();
+    enclosing_deadline = outer;
   }
+  return {};
+}
+
+Result<std::string> Client::CallOnce(const std::string& method, const std::string& request, const CallOptions& options,
+                                     MonotonicTime deadline) {
+  const bool any_node = options.address.empty();
+  std::string unreachable;
+  for (const std::string& address : any_node ? view_.Addresses() : std::vector{options.address}) {
+    if (identity_ != nullptr && method != kLoginMethod) {
+      if (const auto secret = identity_->Secret(deadline - clock_.Now()); !secret.ok()) return secret.error();
+    }
+    const Duration left = deadline - clock_.Now();
+    if (left <= Duration::zero()) {
+      return Error(ErrorCode::kDeadlineExceeded, reasons::kDeadlineExceeded, Retry::kSafe, "the deadline expired before the call was sent" + unreachable);
+    }
+    const Duration timeout = options.idempotent && any_node ? std::min(left, options_.attempt_timeout) : left;
+    const CallMode mode = options.idempotent ? CallMode::kRepeatable : CallMode::kOnce;
+    Result<std::string> answer = ConnectionTo(address)->Call(method, request, timeout, {}, options.should_cancel, mode);
+    if (any_node) view_.NoteOutcome(address, answer.error());
+    if (!any_node || answer.error().reason() != reasons::kUnreachable) return answer;
+    unreachable += "\n  " + std::string(answer.error().message());
+  }
+  if (unreachable.empty()) {
+    return Error(ErrorCode::kInvalidArgument, reasons::kInvalidArgument, Retry::kNever, "no broker is given; name at least one as HOST:PORT");
+  }
+  return Error(ErrorCode::kUnavailable, reasons::kUnreachable, Retry::kSafe, "no broker can be reached:" + unreachable);
 }
 
 Result<int32_t> Client::PartitionCount(const std::string& topic, std::optional<Duration> timeout) {

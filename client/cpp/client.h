@@ -4,9 +4,11 @@
 //   v1::GetHealthResponse health;
 //   Error error = client.Call(v1::GetHealthRequest(), &health);
 //
+// It owns the connections, the view of the cluster with its refresh (discovery.h), the failure detector (node_monitor.h) and the retry loop.
 // Producers and consumers are made on a client and share its connections, one per node. Any thread. Outlives them.
 #pragma once
 
+#include <atomic>
 #include <condition_variable>
 #include <deque>
 #include <functional>
@@ -22,6 +24,7 @@
 #include "client/cpp/cluster_view.h"
 #include "client/cpp/connection.h"
 #include "client/cpp/error.h"
+#include "client/cpp/retry.h"
 #include "client/cpp/tls.h"
 #include "client/cpp/transactional_ids.h"
 #include "storage/base/clock.h"
@@ -34,6 +37,7 @@ class MessageLite;
 namespace flotilla::client {
 
 class Discovery;
+class NodeMonitor;
 
 inline constexpr int kDefaultPort = 9650;
 
@@ -44,7 +48,7 @@ struct ClientOptions {
   // Of calls that name none.
   Duration call_timeout = std::chrono::seconds(30);
   // After so long another broker is asked the same, as long as the call's own timeout allows.
-  Duration attempt_timeout = std::chrono::seconds(10);
+  Duration attempt_timeout = kAttemptTimeoutDefault;
   ConnectionOptions connection;
   // Default: plain text. If the options are invalid, every call returns that error.
   TlsOptions tls = {};
@@ -78,9 +82,6 @@ struct CallOptions {
   std::function<bool()> should_cancel = {};
 };
 
-// Whether a retry may succeed, on another broker or a little later.
-bool WorthAnotherAttempt(const Error& error, bool idempotent);
-
 // Parses an address list such as "a:9650, b", separated by any number of commas, semicolons or spaces. Adds the default port where it is
 // missing. INVALID_ARGUMENT names the invalid address and the expected form.
 Result<std::vector<std::string>> ParseBrokers(const std::vector<std::string>& lists);
@@ -100,6 +101,8 @@ class Client {
   // The same for "/flotilla.v1.AdminService/CreateTopic". Only `options` says whether the call is idempotent.
   Error Call(const std::string& method, const google::protobuf::MessageLite& request, google::protobuf::MessageLite* response,
              const CallOptions& options = {});
+  // The retry loop of Call, for an `attempt` whose errors are not those of one call. The calls of a retry end by this loop's deadline.
+  Error WithRetries(const std::function<Error()>& attempt, const CallOptions& options = {});
 
   // Number of partitions, asked for when it is not known. TOPIC_NOT_FOUND.
   Result<int32_t> PartitionCount(const std::string& topic, std::optional<Duration> timeout = {});
@@ -113,6 +116,7 @@ class Client {
   // --- for producers and consumers
   ClusterView& view() { return view_; }
   Discovery& discovery() { return *discovery_; }
+  NodeMonitor& monitor() { return *monitor_; }
   TransactionalIds& transactional_ids() { return transactional_ids_; }
   const Clock& clock() const { return clock_; }
   std::shared_ptr<Connection> ConnectionTo(const std::string& address);
@@ -123,6 +127,9 @@ class Client {
 
  private:
   void RunTasks();
+  MonotonicTime DeadlineOf(const CallOptions& options) const;
+  // One attempt, at the first node that can be connected to.
+  Result<std::string> CallOnce(const std::string& method, const std::string& request, const CallOptions& options, MonotonicTime deadline);
 
   const ClientOptions options_;
   const Result<std::shared_ptr<const TlsKeys>> tls_keys_;
@@ -136,12 +143,15 @@ class Client {
   std::mutex mutex_;
   std::map<std::string, std::shared_ptr<Connection>> connections_;  // guarded by mutex_
   std::deque<std::function<void()>> tasks_;                         // guarded by mutex_
-  bool stopping_ = false;                                           // guarded by mutex_
+  std::atomic<bool> stopping_ = false;  // written with mutex_
   std::condition_variable wakeup_;
+  const std::shared_ptr<NodeMonitor> monitor_;  // its thread uses the members above
   std::thread worker_;
 };
 
 // 32 random characters, for request_id.
 std::string NewRequestId();
+// A copy with a new request_id. Null: the request has one already, or cannot have one.
+std::unique_ptr<google::protobuf::Message> WithRequestId(const google::protobuf::Message& request);
 
 }  // namespace flotilla::client

@@ -33,7 +33,7 @@ void ClusterView::Learn(const v1::GetMetadataResponse& answer) {
     for (const v1::Partition& partition : metadata.partitions()) {
       Leader& leader = topic.leaders[partition.partition()];
       if (partition.leader_epoch() >= leader.epoch) {
-        leader = {.node_id = partition.leader_node_id(), .epoch = partition.leader_epoch()};
+        leader = {.node_id = partition.leader_node_id(), .epoch = partition.leader_epoch(), .sole_replica = partition.replicas_size() == 1};
       }
     }
   }
@@ -59,6 +59,17 @@ void ClusterView::Avoid(const std::string& address) {
 void ClusterView::Reached(const std::string& address) {
   const MutexLock lock(mutex_);
   avoided_until_.erase(address);
+}
+
+void ClusterView::NoteOutcome(const std::string& address, const Error& error) {
+  if (error.ok()) Reached(address);
+  if (error.code() == ErrorCode::kUnavailable || error.code() == ErrorCode::kDeadlineExceeded) Avoid(address);
+}
+
+void ClusterView::SetState(const std::string& address, NodeState state) {
+  const MutexLock lock(mutex_);
+  if (state == NodeState::kLive) failed_.erase(address);
+  else failed_[address] = state;
 }
 
 std::vector<std::string> ClusterView::Advertised() const {
@@ -93,7 +104,9 @@ std::string ClusterView::AddressFor(std::string_view topic, int32_t partition) c
     if (const auto leader = it->second.leaders.find(partition); leader != it->second.leaders.end()) {
       const auto node = nodes_.find(leader->second.node_id);
       const bool trusted = node != nodes_.end() && (IsListed(bootstrap_, node->second) || IsListed(verified_, node->second));
-      if (trusted && !Avoided(node->second)) return node->second;
+      // An isolated node still serves a partition that has no other replica.
+      const NodeState worst = leader->second.sole_replica ? NodeState::kIsolated : NodeState::kLive;
+      if (trusted && !Avoided(node->second) && StateOf(node->second) <= worst) return node->second;
     }
   }
   const std::vector<std::string> addresses = AddressesLocked();
@@ -110,14 +123,20 @@ bool ClusterView::Avoided(const std::string& address) const {
   return it != avoided_until_.end() && clock_.Now() < it->second;
 }
 
+NodeState ClusterView::StateOf(const std::string& address) const {
+  const auto it = failed_.find(address);
+  return it == failed_.end() ? NodeState::kLive : it->second;
+}
+
 std::vector<std::string> ClusterView::AddressesLocked() const {
   // Bootstrap addresses first: they are what the caller is known to reach.
   std::vector<std::string> addresses = bootstrap_;
   addresses.insert(addresses.end(), verified_.begin(), verified_.end());
   if (addresses.empty()) return addresses;
   std::rotate(addresses.begin(), addresses.begin() + static_cast<std::ptrdiff_t>(first_ % addresses.size()), addresses.end());
-  std::stable_partition(addresses.begin(), addresses.end(),
-                        [this](const std::string& address) FLOTILLA_REQUIRES(mutex_) { return !Avoided(address); });
+  std::stable_sort(addresses.begin(), addresses.end(), [this](const std::string& a, const std::string& b) FLOTILLA_REQUIRES(mutex_) {
+    return std::pair(StateOf(a), Avoided(a)) < std::pair(StateOf(b), Avoided(b));
+  });
   return addresses;
 }
 

@@ -9,6 +9,7 @@
 #include <string_view>
 #include <vector>
 
+#include "client/cpp/error.h"
 #include "storage/base/clock.h"
 #include "storage/base/mutex.h"
 
@@ -18,6 +19,13 @@ class LeaderHint;
 }  // namespace flotilla::v1
 
 namespace flotilla::client {
+
+// The verdict of the failure detector, from best to worst.
+enum class NodeState : uint8_t {
+  kLive,
+  kIsolated,  // it answers, and is cut off from the other nodes
+  kDown,
+};
 
 class ClusterView {
  public:
@@ -32,6 +40,10 @@ class ClusterView {
   // The node could not be reached, or lost a call.
   void Avoid(const std::string& address);
   void Reached(const std::string& address);
+  // Reached or Avoid, or neither, by how a call ended.
+  void NoteOutcome(const std::string& address, const Error& error);
+  // A node that is not live is asked last.
+  void SetState(const std::string& address, NodeState state);
 
   // The addresses that nodes advertise, without the bootstrap addresses. They are used only once they are verified.
   std::vector<std::string> Advertised() const;
@@ -50,6 +62,7 @@ class ClusterView {
   struct Leader {
     int32_t node_id = 0;
     int64_t epoch = -1;
+    bool sole_replica = false;
   };
   struct Topic {
     std::string id;
@@ -57,6 +70,7 @@ class ClusterView {
     std::map<int32_t, Leader> leaders;
   };
   bool Avoided(const std::string& address) const FLOTILLA_REQUIRES(mutex_);
+  NodeState StateOf(const std::string& address) const FLOTILLA_REQUIRES(mutex_);
   std::vector<std::string> AddressesLocked() const FLOTILLA_REQUIRES(mutex_);
 
   const Clock& clock_;
@@ -66,6 +80,7 @@ class ClusterView {
   std::vector<std::string> verified_ FLOTILLA_GUARDED_BY(mutex_);
   std::map<std::string, Topic, std::less<>> topics_ FLOTILLA_GUARDED_BY(mutex_);
   std::map<std::string, MonotonicTime, std::less<>> avoided_until_ FLOTILLA_GUARDED_BY(mutex_);
+  std::map<std::string, NodeState> failed_ FLOTILLA_GUARDED_BY(mutex_);
   bool single_node_ FLOTILLA_GUARDED_BY(mutex_) = false;
   size_t first_ FLOTILLA_GUARDED_BY(mutex_) = 0;
 };

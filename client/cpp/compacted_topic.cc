@@ -3,6 +3,7 @@
 #include "client/cpp/call_for_result.h"
 #include "flotilla/v1/consume.pb.h"
 #include "flotilla/v1/produce.pb.h"
+#include "proto/methods.h"
 
 namespace flotilla::client {
 namespace {
@@ -29,7 +30,7 @@ Result<std::optional<KeyedRecord>> CompactedTopic::Get(std::string_view key, Key
   request.add_keys(std::string(key));
   request.set_stale_ok(options.stale_ok);
   v1::LookupResponse response;
-  Error error = CallForResult(client_, "/flotilla.v1.ConsumeService/Lookup", CallEffect::kReads, request, &response);
+  Error error = CallForResult(client_, PathOf<v1::LookupRequest>(), CallEffect::kReads, request, &response);
   if (!error.ok()) return error;
   if (!response.results(0).has_record()) return std::optional<KeyedRecord>();
   return std::optional(KeyedRecordOf(response.results(0).record()));
@@ -89,7 +90,7 @@ Result<RecordMetadata> CompactedTopic::Write(std::string_view key, std::optional
   record.set_key(std::string(key));
   if (value) record.set_value(std::string(*value));
   v1::ProduceResponse response;
-  Error error = CallForResult(client_, "/flotilla.v1.ProduceService/Produce", CallEffect::kWrites, request, &response);
+  Error error = CallForResult(client_, PathOf<v1::ProduceRequest>(), CallEffect::kWrites, request, &response);
   // After any other failure the write may still be in flight, so its producer id is not used again.
   if (error.ok() || error.reason() == reasons::kKeyChanged) {
     const std::lock_guard lock(mutex_);

@@ -5,15 +5,15 @@
 #include <grpcpp/grpcpp.h>
 
 #include <algorithm>
+#include <atomic>
 #include <charconv>
-#include <condition_variable>
 #include <deque>
-#include <map>
+#include <future>
 #include <mutex>
 #include <optional>
-#include <set>
 
 #include "client/cpp/identity.h"
+#include "client/cpp/open_calls.h"
 #include "client/cpp/tls.h"
 #include "flotilla/v1/errors.pb.h"
 
@@ -87,7 +87,7 @@ class CallSecret {
  public:
   // `identity` may be null. The client's own login has no secret yet. A login that a gateway relays for its client needs the gateway's.
   CallSecret(const std::shared_ptr<Identity>& identity, const std::string& method, const Metadata& metadata)
-      : identity_(method == kLoginMethod && !IsRelayed(metadata) ? nullptr : identity),
+      : identity_((method == kLoginMethod && !IsRelayed(metadata)) || method == kHealthCheckMethod ? nullptr : identity),
         secret_(identity_ == nullptr ? Result<std::string>("") : identity_->Secret()) {}
 
   // Before the call begins. Without its secret a call would be somebody else's, so it is cancelled.
@@ -105,67 +105,21 @@ class CallSecret {
   Result<std::string> secret_;
 };
 
-// The calls that use a channel. gRPC's callback queue goes away with the last channel, and must not while a call still ends.
-class OpenStreams {
+template <typename Call>
+class WithMode : public Call {
  public:
-  void Add(const std::shared_ptr<PendingCall>& stream) {
-    const std::lock_guard lock(mutex_);
-    streams_[stream.get()] = stream;
-  }
-  void Remove(PendingCall* stream) {
-    const std::lock_guard lock(mutex_);
-    streams_.erase(stream);
-    if (streams_.empty()) none_.notify_all();  // under the lock: whoever waits destroys this
-  }
-  void CancelAndWait() {
-    std::vector<std::shared_ptr<PendingCall>> cancelled;
-    {
-      const std::lock_guard lock(mutex_);
-      for (const auto& [address, stream] : streams_) {
-        if (auto alive = stream.lock()) cancelled.push_back(std::move(alive));
-      }
-    }
-    for (const auto& stream : cancelled) stream->Cancel();
-    cancelled.clear();
-    std::unique_lock lock(mutex_);
-    none_.wait(lock, [this] { return streams_.empty(); });
-  }
+  CallMode mode() const final { return mode_.load(std::memory_order_relaxed); }
+  void set_mode(CallMode mode) final { mode_.store(mode, std::memory_order_relaxed); }
 
  private:
-  std::mutex mutex_;
-  std::condition_variable none_;
-  std::map<PendingCall*, std::weak_ptr<PendingCall>> streams_;  // guarded by mutex_
+  std::atomic<CallMode> mode_ = CallMode::kOnce;
 };
 
-// The unary calls in flight on a channel.
-class OpenCalls {
- public:
-  void Add(grpc::ClientContext& context) {
-    const std::lock_guard lock(mutex_);
-    contexts_.insert(&context);
-    if (cancelled_) context.TryCancel();
-  }
-  void Remove(grpc::ClientContext& context) {
-    const std::lock_guard lock(mutex_);
-    contexts_.erase(&context);
-  }
-  void CancelAll() {
-    const std::lock_guard lock(mutex_);
-    cancelled_ = true;
-    for (grpc::ClientContext* context : contexts_) context->TryCancel();
-  }
-
- private:
-  std::mutex mutex_;
-  std::set<grpc::ClientContext*> contexts_;  // guarded by mutex_
-  bool cancelled_ = false;                   // guarded by mutex_
-};
-
-class GrpcStream final : public Stream,
+class GrpcStream final : public WithMode<Stream>,
                          public grpc::ClientBidiReactor<grpc::ByteBuffer, grpc::ByteBuffer>,
                          public std::enable_shared_from_this<GrpcStream> {
  public:
-  GrpcStream(std::string address, std::shared_ptr<const TlsKeys> tls, CallSecret secret, OpenStreams& open,
+  GrpcStream(std::string address, std::shared_ptr<const TlsKeys> tls, CallSecret secret, OpenCalls& open,
              std::shared_ptr<StreamEvents> events)
       : address_(std::move(address)), tls_(std::move(tls)), secret_(std::move(secret)), open_(open), events_(std::move(events)) {}
 
@@ -208,6 +162,15 @@ class GrpcStream final : public Stream,
     context_.TryCancel();
     Read();  // a read that fails is how the end is noticed
   }
+  void Abandon(const Error& why) override {
+    set_mode(CallMode::kIdle);
+    {
+      const std::lock_guard lock(mutex_);
+      if (ended_) return;
+      abandoned_ = why;
+    }
+    Cancel();
+  }
 
   void OnReadDone(bool ok) override {
     if (!ok) {
@@ -216,9 +179,11 @@ class GrpcStream final : public Stream,
         ended_ = true;
         unwritten_.clear();
       }
+      if (!abandoned_.ok()) events_->OnEnd(abandoned_);
       RemoveHold();
       return;
     }
+    open_.NoteMessage();
     Bytes message = BytesOf(incoming_);
     incoming_.Clear();
     bool cancelled = false;
@@ -238,7 +203,7 @@ class GrpcStream final : public Stream,
     events_->OnWritten();
   }
   void OnDone(const grpc::Status& status) override {
-    events_->OnEnd(secret_.Ended(ErrorOf(status, context_, address_, tls_.get())));
+    if (abandoned_.ok()) events_->OnEnd(secret_.Ended(ErrorOf(status, context_, address_, tls_.get())));
     events_.reset();
     // The connection may be gone once it is told.
     const std::shared_ptr<GrpcStream> self = std::move(self_);
@@ -284,7 +249,7 @@ class GrpcStream final : public Stream,
   const std::string address_;
   const std::shared_ptr<const TlsKeys> tls_;
   const CallSecret secret_;
-  OpenStreams& open_;
+  OpenCalls& open_;
   std::shared_ptr<StreamEvents> events_;
   std::shared_ptr<GrpcStream> self_;  // gRPC keeps a plain pointer until OnDone
   grpc::ClientContext context_;
@@ -296,10 +261,19 @@ class GrpcStream final : public Stream,
   bool ended_ = false;      // guarded by mutex_
   bool reading_ = false;    // guarded by mutex_
   bool cancelled_ = false;  // guarded by mutex_
+  Error abandoned_;  // guarded by mutex_, and constant once `ended_`
 };
 
-struct AsyncUnaryCall final : PendingCall {
+struct AsyncUnaryCall final : WithMode<PendingCall> {
   void Cancel() override { context.TryCancel(); }
+  void Abandon(const Error& why) override {
+    set_mode(CallMode::kIdle);
+    Finish(why);
+    Cancel();
+  }
+  void Finish(Result<Bytes> result) {
+    std::call_once(finished, [&] { std::exchange(done, nullptr)(std::move(result)); });
+  }
   Duration throttle_time() const override {
     const auto& trailers = context.GetServerTrailingMetadata();
     int32_t ms = 0;
@@ -310,6 +284,8 @@ struct AsyncUnaryCall final : PendingCall {
   grpc::ClientContext context;
   grpc::ByteBuffer outgoing;
   grpc::ByteBuffer incoming;
+  std::function<void(Result<Bytes>)> done;
+  std::once_flag finished;
 };
 
 grpc::ChannelArguments ArgumentsFor(const ConnectionOptions& options, const TlsKeys* tls) {
@@ -351,8 +327,8 @@ struct Connection::Channel {
   const std::shared_ptr<Identity> identity;  // null: no secret
   std::shared_ptr<grpc::Channel> channel;
   grpc::GenericStub stub;
-  OpenStreams open;
-  OpenCalls calls;
+  const std::shared_ptr<OpenCalls> open = std::make_shared<OpenCalls>();
+  std::atomic<bool> cancels_unary_calls = false;
 };
 
 namespace {
@@ -382,42 +358,26 @@ Connection::Connection(std::string address, const ConnectionOptions& options, st
     : address_((KeepCallbackQueueOpen(), std::move(address))),
       channel_(std::make_unique<Channel>(address_, options, std::move(tls), std::move(identity))) {}
 
-Connection::~Connection() { channel_->open.CancelAndWait(); }
+// gRPC's callback queue goes away with the last channel, and must not while a call still ends.
+Connection::~Connection() {
+  for (const std::shared_ptr<PendingCall>& call : channel_->open->All()) call->Cancel();
+  channel_->open->WaitUntilEmpty();
+}
+
+const std::shared_ptr<OpenCalls>& Connection::open_calls() const { return channel_->open; }
 
 Result<std::string> Connection::Call(const std::string& method, const std::string& request, Duration timeout, const Metadata& metadata,
-                                     const std::function<bool()>& should_cancel) {
+                                     const std::function<bool()>& should_cancel, CallMode mode) {
   constexpr auto kCancelCheckInterval = std::chrono::milliseconds(100);
-  grpc::ClientContext context;
-  context.set_deadline(std::chrono::system_clock::now() + std::chrono::duration_cast<std::chrono::system_clock::duration>(timeout));
-  for (const auto& [key, value] : metadata) context.AddMetadata(key, value);
-  const CallSecret secret(channel_->identity, method, metadata);
-  secret.AddTo(context);
-  const grpc::Slice slice(request);
-  const grpc::ByteBuffer outgoing(&slice, 1);
-  grpc::ByteBuffer incoming;
-  grpc::Status status;
-  std::mutex mutex;
-  std::condition_variable answered;
-  bool done = false;
-  channel_->calls.Add(context);
-  channel_->stub.UnaryCall(&context, method, {}, &outgoing, &incoming, [&](grpc::Status ended) {
-    const std::lock_guard lock(mutex);
-    status = std::move(ended);
-    done = true;
-    answered.notify_one();  // under the lock: the waiter owns what this is called on
-  });
-  {
-    std::unique_lock lock(mutex);
-    while (should_cancel && !answered.wait_for(lock, kCancelCheckInterval, [&] { return done; })) {
-      lock.unlock();  // the callback may run on this thread
-      if (should_cancel()) context.TryCancel();
-      lock.lock();
-    }
-    answered.wait(lock, [&] { return done; });
+  const auto promise = std::make_shared<std::promise<Result<Bytes>>>();
+  std::future<Result<Bytes>> response = promise->get_future();
+  const auto call = StartCall(method, {Bytes(std::string(request))}, timeout, metadata, [promise](Result<Bytes> result) { promise->set_value(std::move(result)); });
+  call->set_mode(mode);
+  while (should_cancel && response.wait_for(kCancelCheckInterval) != std::future_status::ready) {
+    if (should_cancel()) call->Cancel();
   }
-  channel_->calls.Remove(context);
-  if (!status.ok()) return secret.Ended(ErrorOf(status, context, address_, channel_->tls.get()));
-  return std::string(BytesOf(incoming).view());
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const Bytes bytes, response.get());
+  return std::string(bytes.view());
 }
 
 std::shared_ptr<PendingCall> Connection::StartCall(const std::string& method, const std::vector<Bytes>& request, Duration timeout,
@@ -428,20 +388,31 @@ std::shared_ptr<PendingCall> Connection::StartCall(const std::string& method, co
   const CallSecret secret(channel_->identity, method, metadata);
   secret.AddTo(call->context);
   call->outgoing = BufferOf(request);
-  channel_->open.Add(call);
-  const auto finish = [this, call, secret, on_done = std::move(done)](const grpc::Status& status) {
-    if (status.ok()) on_done(BytesOf(call->incoming));
-    else on_done(secret.Ended(ErrorOf(status, call->context, address_, channel_->tls.get())));
-    channel_->open.Remove(call.get());  // the connection may be destroyed from here on
+  call->done = std::move(done);
+  channel_->open->Add(call);
+  if (channel_->cancels_unary_calls) call->Cancel();
+  const auto finish = [this, call, secret](const grpc::Status& status) {
+    if (status.ok()) {
+      channel_->open->NoteMessage();
+      call->Finish(BytesOf(call->incoming));
+    } else {
+      call->Finish(secret.Ended(ErrorOf(status, call->context, address_, channel_->tls.get())));
+    }
+    channel_->open->Remove(call.get());  // the connection may be destroyed from here on
   };
   channel_->stub.UnaryCall(&call->context, method, {}, &call->outgoing, &call->incoming, finish);
   return call;
 }
 
-void Connection::CancelCalls() { channel_->calls.CancelAll(); }
+void Connection::CancelCalls() {
+  channel_->cancels_unary_calls = true;
+  for (const std::shared_ptr<PendingCall>& call : channel_->open->All()) {
+    if (dynamic_cast<AsyncUnaryCall*>(call.get()) != nullptr) call->Cancel();
+  }
+}
 
 std::shared_ptr<Stream> Connection::Open(const std::string& method, const Metadata& metadata, std::shared_ptr<StreamEvents> events) {
-  auto stream = std::make_shared<GrpcStream>(address_, channel_->tls, CallSecret(channel_->identity, method, metadata), channel_->open,
+  auto stream = std::make_shared<GrpcStream>(address_, channel_->tls, CallSecret(channel_->identity, method, metadata), *channel_->open,
                                              std::move(events));
   stream->Start(channel_->stub, method, metadata);
   return stream;

@@ -19,6 +19,7 @@
 namespace flotilla::client {
 
 class Identity;
+class OpenCalls;
 struct TlsKeys;
 
 struct ConnectionOptions {
@@ -49,6 +50,13 @@ class StreamEvents {
   virtual void OnEnd(const Error& error) = 0;
 };
 
+// What the failure detector may do with a call.
+enum class CallMode : uint8_t {
+  kOnce,        // it may not be repeated, and is abandoned only after a long silence
+  kRepeatable,  // it is abandoned as soon as its node has failed
+  kIdle,        // nobody waits for the node
+};
+
 // A call in flight. Any thread.
 class PendingCall {
  public:
@@ -57,6 +65,11 @@ class PendingCall {
   virtual void Cancel() = 0;
   // How long the node delayed a unary call because of a quota. Only once the call has ended.
   virtual Duration throttle_time() const { return Duration::zero(); }
+  // Cancels the call, which ends with `why`. It does not wait for a write that is blocked at the node, as a cancelled call does.
+  virtual void Abandon(const Error& /*why*/) { Cancel(); }
+
+  virtual CallMode mode() const { return CallMode::kOnce; }
+  virtual void set_mode(CallMode /*mode*/) {}
 };
 
 // A bidirectional stream, or one with a single request. Any thread.
@@ -91,17 +104,18 @@ class Connection {
   Connection& operator=(const Connection&) = delete;
 
   const std::string& address() const { return address_; }
+  const std::shared_ptr<OpenCalls>& open_calls() const;
 
   // Waits. `method` as "/flotilla.v1.AdminService/CreateTopic". DEADLINE_EXCEEDED, UNREACHABLE, CONNECTION_LOST, or what the
   // broker says. The call fails soon after `should_cancel` returns true.
   Result<std::string> Call(const std::string& method, const std::string& request, Duration timeout, const Metadata& metadata = {},
-                           const std::function<bool()>& should_cancel = {});
+                           const std::function<bool()>& should_cancel = {}, CallMode mode = CallMode::kOnce);
 
-  // The same without waiting. The pieces of `request` make one message. A gRPC thread calls `done` once; it must not block.
+  // The same without waiting. The pieces of `request` make one message. Another thread calls `done` once; it must not block.
   std::shared_ptr<PendingCall> StartCall(const std::string& method, const std::vector<Bytes>& request, Duration timeout,
                                          const Metadata& metadata, std::function<void(Result<Bytes>)> done);
 
-  // Ends every Call that is in flight, and every later one, with CANCELLED.
+  // Ends every unary call that is in flight, and every later one, with CANCELLED.
   void CancelCalls();
 
   // The first Read is on its way. The events live until OnEnd.

@@ -3,18 +3,16 @@
 #include <algorithm>
 #include <utility>
 
+#include "client/cpp/discovery.h"
 #include "client/cpp/wire_walk.h"
 #include "flotilla/v1/common.pb.h"
+#include "proto/methods.h"
 
 namespace flotilla::client {
 namespace {
 
-constexpr char kSubscribe[] = "/flotilla.v1.ConsumeService/Subscribe";
-constexpr Duration kBackoffMin = std::chrono::milliseconds(20);
-constexpr Duration kBackoffMax = std::chrono::seconds(1);
-constexpr Duration kSilenceMax = std::chrono::seconds(30);  // brokers send heartbeats every 10
-constexpr Duration kLookEvery = std::chrono::seconds(5);    // for partitions that were added
-constexpr Duration kLookTimeout = std::chrono::seconds(2);
+constexpr Duration kLookEvery = std::chrono::seconds(5);  // for partitions that were added
+constexpr Duration kWaitMin = std::chrono::milliseconds(20);
 constexpr Duration kWaitMax = std::chrono::milliseconds(100);
 // The API's limit for one subscription.
 constexpr size_t kSubscribedPartitionsMax = 1000;
@@ -49,15 +47,13 @@ class ConsumerCore::Subscription final : public StreamEvents, public std::enable
   const std::string address;
   // Guarded by the core's mutex.
   std::shared_ptr<Stream> stream;
-  MonotonicTime heard_at;
-  bool stalled = false;
   bool left = false;  // what comes from it no longer counts
 
  private:
   const std::weak_ptr<ConsumerCore> core_;
 };
 
-ConsumerCore::ConsumerCore(Client& client, ConsumerOptions options) : client_(client), options_(std::move(options)), backoff_(kBackoffMin) {
+ConsumerCore::ConsumerCore(Client& client, ConsumerOptions options) : client_(client), options_(std::move(options)) {
   look_at_ = client_.clock().Now() + kLookEvery;
 }
 
@@ -78,7 +74,7 @@ Result<ConsumerEvent> ConsumerCore::Next(Duration wait) {
         return last_error_.Prefixed("gave up after " + std::to_string((now - *failing_since_) / std::chrono::seconds(1)) + " s");
       }
       if (now >= until) return ConsumerEvent{};
-      arrived_.wait_until(lock, std::min({until, now + kWaitMax, std::max(retry_at_, now + kBackoffMin)}));
+      arrived_.wait_until(lock, std::min({until, now + kWaitMax, std::max(retry_at_, now + kWaitMin)}));
     }
     event = Pop();
   }
@@ -93,8 +89,6 @@ void ConsumerCore::ReadOn() {
     const std::lock_guard lock(mutex_);
     if (stalled_.empty() || queued_bytes_ >= options_.buffer_bytes) return;
     for (const auto& subscription : std::exchange(stalled_, {})) {
-      subscription->stalled = false;
-      subscription->heard_at = client_.clock().Now();
       if (subscription->stream) streams.push_back(subscription->stream);
     }
   }
@@ -230,12 +224,6 @@ void ConsumerCore::Drop(const TopicPartition& partition) {
 // --- Subscribing
 
 void ConsumerCore::Subscribe(MonotonicTime now) {
-  for (const auto& subscription : std::vector(subscriptions_)) {
-    if (!subscription->stalled && now - subscription->heard_at > kSilenceMax) {
-      client_.view().Avoid(subscription->address);
-      Leave(subscription);
-    }
-  }
   if (now < retry_at_ || stopped_) return;
   to_subscribe_ = false;
   std::multimap<std::string, std::vector<TopicPartition>> by_address;  // one for each subscription
@@ -248,11 +236,11 @@ void ConsumerCore::Subscribe(MonotonicTime now) {
   }
   for (const auto& [address, places] : by_address) {
     const auto subscription = std::make_shared<Subscription>(weak_from_this(), address);
-    subscription->heard_at = now;
     for (const TopicPartition& place : places) partitions_[place].from = subscription;
     subscriptions_.push_back(subscription);
     // Only written to: gRPC calls back on its own threads, which wait for the mutex.
-    subscription->stream = client_.ConnectionTo(address)->Open(kSubscribe, {}, subscription);
+    subscription->stream = client_.ConnectionTo(address)->Open(PathOf<v1::SubscribeRequest>(), {}, subscription);
+    subscription->stream->set_mode(CallMode::kRepeatable);
     subscription->stream->WriteOnlyRequest(RequestFor(places).SerializeAsString());
   }
 }
@@ -291,20 +279,13 @@ void ConsumerCore::Leave(const std::shared_ptr<Subscription>& subscription) {
 }
 
 void ConsumerCore::LookForPartitions(MonotonicTime now) {
-  if (options_.topic.empty() || !options_.partitions.empty() || options_.until_end || now < look_at_ || looking_) return;
-  looking_ = true;
-  client_.Post([weak = weak_from_this(), &client = client_, topic = options_.topic] {
-    const Error ignored = client.RefreshTopic(topic, kLookTimeout);  // asked again soon
-    const auto core = weak.lock();
-    if (!core) return;
-    const std::lock_guard lock(core->mutex_);
-    core->looking_ = false;
-    core->look_at_ = client.clock().Now() + kLookEvery;
-    for (int32_t number = 0; number < client.view().PartitionCount(topic).value_or(0); ++number) {
-      const bool added = core->partitions_.try_emplace({.topic = topic, .partition = number}).second;  // from its beginning
-      if (added) core->to_subscribe_ = true;
-    }
-  });
+  if (options_.topic.empty() || !options_.partitions.empty() || options_.until_end) return;
+  if (now >= look_at_) client_.discovery().RefreshInBackground(options_.topic, kLookEvery);
+  const int32_t count = client_.view().PartitionCount(options_.topic).value_or(0);
+  for (auto number = static_cast<int32_t>(partitions_.size()); number < count; ++number) {
+    partitions_.try_emplace({.topic = options_.topic, .partition = number});  // from its beginning
+    to_subscribe_ = true;
+  }
 }
 
 // --- What comes
@@ -324,9 +305,8 @@ void ConsumerCore::OnMessage(const std::shared_ptr<Subscription>& from, const By
   {
     const std::lock_guard lock(mutex_);
     if (from->left || stopped_) return;
-    from->heard_at = client_.clock().Now();
     failing_since_.reset();
-    backoff_ = kBackoffMin;
+    backoff_ = {};
     client_.view().Reached(from->address);
     if (!decoded) {
       Leave(from);
@@ -338,7 +318,6 @@ void ConsumerCore::OnMessage(const std::shared_ptr<Subscription>& from, const By
     if (queued_bytes_ < options_.buffer_bytes) {
       read_on = from->stream;
     } else {
-      from->stalled = true;
       stalled_.push_back(from);
     }
   }
@@ -486,17 +465,12 @@ void ConsumerCore::OnEnd(const std::shared_ptr<Subscription>& from, const Error&
       if (!error.ok()) last_error_ = error;
       if (error.code() == ErrorCode::kUnavailable) client_.view().Avoid(from->address);
       if (!failing_since_) failing_since_ = now;
-      retry_at_ = now + std::max(backoff_, error.retry_after());
-      backoff_ = std::min(backoff_ * 2, kBackoffMax);
+      retry_at_ = now + backoff_.After(error);
       to_refresh = std::move(topics);
     }
   }
   arrived_.notify_one();
-  for (const std::string& topic : to_refresh) {
-    client_.Post([&client = client_, topic] {
-      const Error ignored = client.RefreshTopic(topic, kLookTimeout);  // without it any node serves
-    });
-  }
+  for (const std::string& topic : to_refresh) client_.discovery().RefreshInBackground(topic);
 }
 
 }  // namespace flotilla::client

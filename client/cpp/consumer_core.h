@@ -105,11 +105,10 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   std::deque<ConsumerEvent> queue_;
   size_t queued_bytes_ = 0;
   std::vector<std::shared_ptr<Subscription>> stalled_;  // wait for room in the queue
-  Duration backoff_{};
+  Backoff backoff_;
   MonotonicTime retry_at_;
   std::optional<MonotonicTime> failing_since_;
   MonotonicTime look_at_;
-  bool looking_ = false;
   bool to_subscribe_ = false;  // some partition may be read by no subscription
   bool interrupted_ = false;
   Error last_error_;

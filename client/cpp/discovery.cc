@@ -4,12 +4,14 @@
 
 #include <algorithm>
 #include <array>
+#include <functional>
 #include <memory>
 #include <set>
 #include <thread>
 #include <utility>
 
 #include "flotilla/v1/cluster.pb.h"
+#include "proto/methods.h"
 
 namespace flotilla::client {
 namespace {
@@ -56,40 +58,6 @@ bool MayBeDnsName(const std::string& address) {
 
 }  // namespace
 
-// One GetServerInfo, which nobody waits for. The connection's timeouts end it.
-class Discovery::Probe final : public StreamEvents {
- public:
-  Probe(Discovery& discovery, std::string address) : discovery_(discovery), address_(std::move(address)) {}
-
-  static void Start(Discovery& discovery, const std::string& address) {
-    const auto probe = std::make_shared<Probe>(discovery, address);
-    const auto stream = discovery.client_.ConnectionTo(address)->Open("/flotilla.v1.ClusterService/GetServerInfo", {}, probe);
-    {
-      const std::lock_guard lock(probe->mutex_);
-      probe->stream_ = stream;
-    }
-    stream->WriteOnlyRequest(std::string());  // the request has no fields
-    stream->Read();                           // in case something that is no broker has answered already
-  }
-
-  void OnMessage(Bytes message) override {
-    v1::GetServerInfoResponse info;
-    if (info.ParseFromArray(message.data(), static_cast<int>(message.size()))) cluster_id_ = info.cluster_id();
-    std::unique_lock lock(mutex_);
-    const std::shared_ptr<Stream> stream = stream_.lock();
-    lock.unlock();
-    if (stream) stream->Read();  // to its end
-  }
-  void OnEnd(const Error& /*error*/) override { discovery_.OnProbed(address_, cluster_id_); }
-
- private:
-  Discovery& discovery_;
-  const std::string address_;
-  std::optional<std::string> cluster_id_;
-  std::mutex mutex_;
-  std::weak_ptr<Stream> stream_;  // guarded by mutex_
-};
-
 Error Discovery::Fetch(const std::optional<std::string>& topic, std::optional<Duration> timeout) {
   v1::GetMetadataRequest request;
   if (topic) request.add_topics()->set_name(*topic);
@@ -108,6 +76,32 @@ Error Discovery::Fetch(const std::optional<std::string>& topic, std::optional<Du
   ProbeCandidates(/*verified_too=*/false);  // also after a failure: a node that was down may be the only one now
   if (topic && error.ok()) AwaitNewCandidates();
   return error;
+}
+
+void Discovery::RefreshInBackground(const std::string& topic, Duration age_min) {
+  std::unique_lock lock(mutex_);
+  MonotonicTime& refreshed_at = refreshed_at_.try_emplace(topic, MonotonicTime::min()).first->second;
+  if (refreshed_at > client_.clock().Now() - age_min) return;
+  refreshed_at = MonotonicTime::max();
+  lock.unlock();
+  client_.Post([this, topic] {
+    std::unique_lock started(mutex_);
+    refreshed_at_[topic] = client_.clock().Now();
+    started.unlock();
+    if (topic.empty()) FetchAllTopics();
+    else (void)client_.RefreshTopic(topic, kDiscoverTimeout);
+  });
+}
+
+void Discovery::FetchAllTopics() {
+  if (!Fetch(std::nullopt, client_.options().attempt_timeout).ok()) return;
+  v1::GetMetadataRequest request;
+  do {
+    v1::GetMetadataResponse response;
+    if (!client_.Call(request, &response, {.timeout = client_.options().attempt_timeout}).ok()) return;
+    client_.view().Learn(response);
+    request.set_page_token(response.next_page_token());
+  } while (!request.page_token().empty());
 }
 
 MonotonicTime Discovery::refresh_at() const {
@@ -162,17 +156,22 @@ void Discovery::ProbeCandidates(bool verified_too) {
     }
     PublishLocked();
   }
-  for (const std::string& address : to_probe) Probe::Start(*this, address);
+  for (const std::string& address : to_probe) {
+    const auto probed = std::bind_front(&Discovery::OnProbed, this, address);
+    client_.ConnectionTo(address)->StartCall(PathOf<v1::GetServerInfoRequest>(), {Bytes()}, kDiscoverEvery, {}, probed)->set_mode(CallMode::kIdle);
+  }
 }
 
-void Discovery::OnProbed(const std::string& address, const std::optional<std::string>& cluster_id) {
+void Discovery::OnProbed(const std::string& address, const Result<Bytes>& response) {
+  v1::GetServerInfoResponse info;
+  const bool answered = response.ok() && info.ParseFromArray(response->data(), static_cast<int>(response->size()));
   const std::lock_guard lock(mutex_);
   const auto found = candidates_.find(address);
   if (found == candidates_.end()) return;
   Candidate& candidate = found->second;
   candidate.probing = false;
   candidate.awaited_until = {};
-  if (cluster_id) candidate.verified = *cluster_id == cluster_id_;  // a node that is down stays verified
+  if (answered) candidate.verified = info.cluster_id() == cluster_id_;  // a node that is down stays verified
   PublishLocked();
   probed_.notify_all();
 }

@@ -24,6 +24,10 @@ class Discovery {
   // Waits a moment for those that are new, so that the first stream can go to the leader.
   Error Fetch(const std::optional<std::string>& topic, std::optional<Duration> timeout);
 
+  // Refreshes the partitions and leaders of a topic, or with "" of all, on the client's thread. Does nothing while that refresh is queued,
+  // or if the last one began less than `age_min` ago. A failure costs only a hop: every node forwards.
+  void RefreshInBackground(const std::string& topic, Duration age_min = {});
+
   // When the client's thread has to call Refresh. Never before the first Fetch.
   MonotonicTime refresh_at() const;
   void Refresh();
@@ -32,7 +36,6 @@ class Discovery {
   std::string AuthorityOf(const std::string& address) const;
 
  private:
-  class Probe;
   using Authorities = std::map<std::string, std::string>;  // by "IP:PORT"
   struct Candidate {
     bool verified = false;
@@ -40,9 +43,9 @@ class Discovery {
     MonotonicTime awaited_until;  // its first probe
   };
 
+  void FetchAllTopics();
   void ProbeCandidates(bool verified_too);
-  // Without `cluster_id` the address gave no answer.
-  void OnProbed(const std::string& address, const std::optional<std::string>& cluster_id);
+  void OnProbed(const std::string& address, const Result<Bytes>& response);
   void AwaitNewCandidates();
   void ResolveNames();
   void PublishLocked();
@@ -55,6 +58,7 @@ class Discovery {
   std::string cluster_id_;
   std::map<std::string, Candidate> candidates_;
   Authorities authorities_;
+  std::map<std::string, MonotonicTime> refreshed_at_;  // by topic; max: queued
   MonotonicTime refresh_at_ = MonotonicTime::max();
 };
 

@@ -45,8 +45,6 @@ class GroupConsumerCore : public std::enable_shared_from_this<GroupConsumerCore>
   void Stop(Duration timeout);
 
  private:
-  // A JoinGroup in flight.
-  class JoinCall;
   // Events not yet reported to the application, in this order.
   struct News {
     GroupPlaces::Changes changes;
@@ -80,7 +78,6 @@ class GroupConsumerCore : public std::enable_shared_from_this<GroupConsumerCore>
   bool OnCommitted(const std::vector<GroupPlaces::Commit>& commits, const Error& error);
   void Join(MonotonicTime now);
   void EndJoin();
-  void PauseJoin(const Error& error);
   bool IsAway(MonotonicTime now) const;
   // Ends the membership with a fatal error.
   void Fail(const Error& error);
@@ -88,8 +85,7 @@ class GroupConsumerCore : public std::enable_shared_from_this<GroupConsumerCore>
   // --- threads
   void Keep();
   void Leave();
-  void OnJoined(const std::shared_ptr<JoinCall>& call, const Bytes& message);
-  void OnJoinEnded(const std::shared_ptr<JoinCall>& call, const Error& error);
+  void OnJoined(const std::string& address, MonotonicTime sent_at, const Result<Bytes>& response);
 
   Client& client_;
   const GroupConsumerOptions options_;
@@ -106,9 +102,10 @@ class GroupConsumerCore : public std::enable_shared_from_this<GroupConsumerCore>
   bool has_withheld_partitions_ = false;  // as of the last JoinGroup response
   Error final_error_;
 
-  std::shared_ptr<JoinCall> joining_;
+  std::shared_ptr<PendingCall> joining_;  // the JoinGroup in flight
+  MonotonicTime joining_since_;  // differs for each call
   MonotonicTime join_at_;
-  Duration backoff_{};
+  Backoff backoff_;
   std::optional<MonotonicTime> failing_since_;
   Error last_error_;
   std::optional<MonotonicTime> denied_since_;  // JoinGroup has been denied since then

@@ -5,48 +5,23 @@
 #include "client/cpp/broker_round.h"
 #include "client/cpp/group_consumer_core.h"
 #include "client/cpp/group_support.h"
+#include "proto/methods.h"
 
 namespace flotilla::client {
 namespace {
 
 using namespace group_support;  // NOLINT(google-build-using-namespace): shared by the two files of this class
 
-constexpr char kJoinGroup[] = "/flotilla.v1.GroupService/JoinGroup";
 constexpr Duration kJoinWait = std::chrono::seconds(5);          // for a change
-constexpr Duration kSilenceMax = std::chrono::seconds(3);        // beyond that: the node may be frozen
+constexpr Duration kJoinTimeout = std::chrono::seconds(8);
 constexpr Duration kJoinAgain = std::chrono::milliseconds(100);  // after an answer that came at once and had no changes
 constexpr Duration kLeaveTimeoutMin = std::chrono::milliseconds(500);
 constexpr Duration kLookEvery = std::chrono::seconds(1);
-constexpr Duration kBackoffMin = std::chrono::milliseconds(20);
-constexpr Duration kBackoffMax = std::chrono::seconds(1);
+constexpr Duration kCommitRetryPause = std::chrono::seconds(1);
 constexpr size_t kCommitsMax = 1000;  // in a request
 constexpr std::string_view kMemberReplaced = "MEMBER_REPLACED";
 
-Error Silent(const std::string& address) {
-  return Error(ErrorCode::kUnavailable, reasons::kConnectionLost, Retry::kSafe, address + ": no response from the group coordinator");
-}
-
 }  // namespace
-
-class GroupConsumerCore::JoinCall final : public StreamEvents, public std::enable_shared_from_this<JoinCall> {
- public:
-  JoinCall(std::weak_ptr<GroupConsumerCore> core, std::string to, MonotonicTime now)
-      : address(std::move(to)), since(now), core_(std::move(core)) {}
-
-  void OnMessage(Bytes message) override {
-    if (const auto core = core_.lock()) core->OnJoined(shared_from_this(), message);
-  }
-  void OnEnd(const Error& error) override {
-    if (const auto core = core_.lock()) core->OnJoinEnded(shared_from_this(), error);
-  }
-
-  const std::string address;
-  const MonotonicTime since;
-  std::shared_ptr<Stream> stream;  // guarded by the core's mutex
-
- private:
-  const std::weak_ptr<GroupConsumerCore> core_;
-};
 
 Error GroupConsumerCore::Start() {
   v1::JoinGroupRequest request = JoinRequest();
@@ -83,7 +58,7 @@ v1::JoinGroupRequest GroupConsumerCore::JoinRequest() const {
 void GroupConsumerCore::Take(const v1::JoinGroupResponse& answer) {
   failing_since_.reset();
   denied_since_.reset();
-  backoff_ = kBackoffMin;
+  backoff_ = {};
   News news{.changes = places_.OnJoined(answer)};
   if (const auto& lost = news.changes.lost_uncommitted) {
     lost_uncommitted_ = Error(ErrorCode::kFailedPrecondition, reasons::kFenced, Retry::kNever,
@@ -123,42 +98,34 @@ void GroupConsumerCore::Read(const GroupPlaces::Changes& changes) {
   }
 }
 
-void GroupConsumerCore::OnJoined(const std::shared_ptr<JoinCall>& call, const Bytes& message) {
+void GroupConsumerCore::OnJoined(const std::string& address, MonotonicTime sent_at, const Result<Bytes>& response) {
   v1::JoinGroupResponse answer;
-  const bool decoded = answer.ParseFromArray(message.data(), static_cast<int>(message.size()));
-  std::shared_ptr<Stream> stream;
-  {
-    const std::lock_guard lock(mutex_);
-    stream = call->stream;
-    if (joining_ == call && decoded) {
-      joining_.reset();
-      const size_t before = news_.size();
-      Take(answer);
-      const MonotonicTime now = client_.clock().Now();
-      const bool idle = news_.size() == before && now - call->since < kJoinAgain;
-      join_at_ = idle ? now + kJoinAgain : now;
-      client_.view().Reached(call->address);
-      to_keep_.notify_one();
-    }
+  Error error = response.error();
+  if (error.ok() && !answer.ParseFromArray(response->data(), static_cast<int>(response->size()))) {
+    error = Error(ErrorCode::kInternal, reasons::kCorruptMessage, Retry::kSafe, address + ": the response to JoinGroup does not decode");
   }
-  if (stream) stream->Read();  // to its end
-}
-
-void GroupConsumerCore::OnJoinEnded(const std::shared_ptr<JoinCall>& call, const Error& error) {
   const std::lock_guard lock(mutex_);
-  call->stream.reset();
-  if (joining_ != call) return;
+  if (joining_ == nullptr || joining_since_ != sent_at) return;  // it was cancelled
   joining_.reset();
-  // The member has joined before, so other errors may come from a node that has just started and has stale metadata.
-  if (error.reason() == kMemberReplaced) {
+  client_.view().NoteOutcome(address, error);
+  const MonotonicTime now = client_.clock().Now();
+  if (error.ok()) {
+    const size_t before = news_.size();
+    Take(answer);
+    const bool idle = news_.size() == before && now - sent_at < kJoinAgain;
+    join_at_ = idle ? now + kJoinAgain : now;
+  } else if (error.reason() == kMemberReplaced) {
     Fail(error);
   } else {
-    if (error.code() == ErrorCode::kUnavailable || IsDenial(error)) client_.view().Avoid(call->address);
+    // The member has joined before, so other errors may come from a node that has just started and has stale metadata.
     if (IsDenial(error)) {
+      client_.view().Avoid(address);
       denial_ = error;
-      if (!denied_since_) denied_since_ = client_.clock().Now();
+      if (!denied_since_) denied_since_ = now;
     }
-    PauseJoin(!error.ok() ? error : Silent(call->address));
+    last_error_ = error;
+    if (!failing_since_) failing_since_ = now;
+    join_at_ = now + backoff_.After(error);
   }
   to_keep_.notify_one();
 }
@@ -190,11 +157,6 @@ void GroupConsumerCore::Keep() {
     }
     const bool wanted = !IsAway(now) && final_error_.ok() && !stop_until_;
     if (!wanted) EndJoin();
-    if (joining_ && now - joining_->since > kJoinWait + kSilenceMax) {
-      client_.view().Avoid(joining_->address);
-      PauseJoin(Silent(joining_->address));
-      EndJoin();
-    }
     if (wanted && !joining_ && now >= join_at_) Join(now);
     if (!places_.HasToCommit()) commit_at_ = MonotonicTime::max();
     MonotonicTime next = std::min(std::max(commit_at_, commit_again_at_), now + kLookEvery);
@@ -209,23 +171,18 @@ void GroupConsumerCore::Keep() {
 
 void GroupConsumerCore::Join(MonotonicTime now) {
   const std::string address = client_.view().Addresses().front();
-  joining_ = std::make_shared<JoinCall>(weak_from_this(), address, now);
-  // Only written to: gRPC calls back on its own threads, which wait for the mutex.
-  joining_->stream = client_.ConnectionTo(address)->Open(kJoinGroup, {}, joining_);
-  joining_->stream->WriteOnlyRequest(JoinRequest().SerializeAsString());
+  joining_since_ = std::max(now, joining_since_ + Duration(1));
+  // Runs on another thread, which waits for the mutex.
+  const auto done = [weak = weak_from_this(), address, sent_at = joining_since_](const Result<Bytes>& response) {
+    if (const auto core = weak.lock()) core->OnJoined(address, sent_at, response);
+  };
+  const std::vector<Bytes> request = {Bytes(JoinRequest().SerializeAsString())};
+  joining_ = client_.ConnectionTo(address)->StartCall(PathOf<v1::JoinGroupRequest>(), request, kJoinTimeout, {}, done);
+  joining_->set_mode(CallMode::kRepeatable);
 }
 
 void GroupConsumerCore::EndJoin() {
-  const std::shared_ptr<JoinCall> call = std::exchange(joining_, nullptr);
-  if (call && call->stream) call->stream->Cancel();
-}
-
-void GroupConsumerCore::PauseJoin(const Error& error) {
-  const MonotonicTime now = client_.clock().Now();
-  last_error_ = error;
-  if (!failing_since_) failing_since_ = now;
-  join_at_ = now + std::max(backoff_, error.retry_after());
-  backoff_ = std::min(backoff_ * 2, kBackoffMax);
+  if (joining_) std::exchange(joining_, nullptr)->Cancel();
 }
 
 // The application has exceeded handling_max, so let the session expire.
@@ -288,7 +245,7 @@ bool GroupConsumerCore::OnCommitted(const std::vector<GroupPlaces::Commit>& comm
     if (IsDenial(error)) EndJoin();  // the next JoinGroup tells whether the denial lasts
   } else {
     commit_error_ = error;
-    commit_at_ = commit_again_at_ = client_.clock().Now() + kBackoffMax;
+    commit_at_ = commit_again_at_ = client_.clock().Now() + kCommitRetryPause;
   }
   return false;
 }

@@ -14,8 +14,9 @@
 
 namespace flotilla::client {
 
-// The one call that goes without a secret.
+// The calls that go without a secret.
 inline constexpr char kLoginMethod[] = "/flotilla.v1.LoginService/Login";
+inline constexpr char kHealthCheckMethod[] = "/grpc.health.v1.Health/Check";
 
 class Identity {
  public:

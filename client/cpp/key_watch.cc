@@ -7,13 +7,12 @@
 #include <utility>
 
 #include "client/cpp/broker_round.h"
+#include "proto/methods.h"
 
 namespace flotilla::client {
 namespace {
 
 constexpr int32_t kWatchHeartbeatMs = 1'000;
-// A broker that is silent for this long is considered frozen.
-constexpr Duration kWatchSilenceMax = std::chrono::seconds(3);
 constexpr Duration kReopenAfter = std::chrono::milliseconds(100);
 
 }  // namespace
@@ -55,20 +54,20 @@ KeyWatch::~KeyWatch() {
 Error KeyWatch::Open() {
   FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::string address, address_.empty() ? MeetBrokers(client_) : BrokerAfter(client_, address_));
   address_ = address;
-  silent_for_ = {};
   inbox_ = std::make_shared<Inbox>();
-  stream_ = client_.ConnectionTo(address_)->Open("/flotilla.v1.CoordinationService/Watch", {}, inbox_);
+  stream_ = client_.ConnectionTo(address_)->Open(PathOf<v1::WatchRequest>(), {}, inbox_);
+  stream_->set_mode(CallMode::kRepeatable);
   stream_->WriteOnlyRequest(request_.SerializeAsString());
   return {};
 }
 
 Result<v1::WatchResponse> KeyWatch::Next(Duration wait) {
   if (Error error = stream_ == nullptr ? Open() : Error(); !error.ok()) return error;
-  wait = std::min(wait, kWatchSilenceMax);
+  wait = std::min(wait, client_.options().call_timeout);
   const std::optional<Result<Bytes>> event = inbox_->Take(wait);
   v1::WatchResponse news;
   if (event && event->ok() && news.ParseFromArray((*event)->data(), static_cast<int>((*event)->size()))) {
-    silent_for_ = unserved_for_ = {};
+    unserved_for_ = {};
     if (news.starts_over()) {
       // A disconnect in the middle of the initial state must request the state again.
       request_.set_start_revision(0);
@@ -79,8 +78,7 @@ Result<v1::WatchResponse> KeyWatch::Next(Duration wait) {
     return news;
   }
   unserved_for_ += event ? kReopenAfter : wait;
-  silent_for_ += wait;
-  if (!event && silent_for_ < kWatchSilenceMax) return v1::WatchResponse();
+  if (!event && unserved_for_ < client_.options().call_timeout) return v1::WatchResponse();
   std::exchange(stream_, nullptr)->Cancel();
   const Error silence(ErrorCode::kDeadlineExceeded, reasons::kDeadlineExceeded, Retry::kSafe, address_ + ": the watch is not served");
   const Error& why = event && !event->ok() ? event->error() : silence;

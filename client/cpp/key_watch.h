@@ -39,8 +39,7 @@ class KeyWatch {
   std::string address_;
   std::shared_ptr<Inbox> inbox_;
   std::shared_ptr<Stream> stream_;
-  // How long Next has waited without a message: on this stream, and on any stream.
-  Duration silent_for_{};
+  // How long Next has waited without a message, on any stream.
   Duration unserved_for_{};
 };
 

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "storage/base/limits.h"
+#include "storage/base/varint.h"
 
 namespace flotilla::client {
 namespace {
@@ -13,10 +14,8 @@ constexpr size_t kInlineBatchBytesMax = 2 * limits::kKiB;
 // Appends the tag and the length of a length-delimited field. A message's fields may come in any order, so the records come last on every
 // level.
 void OpenField(std::string& out, int field, size_t length) {
-  for (uint64_t value : {static_cast<uint64_t>(field) << 3 | 2, uint64_t{length}}) {
-    for (; value >= 0x80; value >>= 7) out += static_cast<char>(value | 0x80);
-    out += static_cast<char>(value);
-  }
+  AppendVarint(static_cast<uint64_t>(field) << 3 | 2, &out);
+  AppendVarint(length, &out);
 }
 
 }  // namespace

@@ -62,8 +62,7 @@ struct ProducerOptions {
   Duration delivery_timeout = std::chrono::seconds(60);
   // A batch that is not answered after so long is sent again, through another connection.
   Duration request_timeout = std::chrono::seconds(15);
-  // With idempotence: a broker that owes an answer and says nothing for a third of this is asked whether it is there, and left
-  // for another one when it has not answered by then. It may be frozen, which its connection does not tell. 100 ms or more.
+  // Ignored: the client's failure detector decides when a broker has failed.
   Duration silence_max = std::chrono::seconds(3);
   // The compression codec. Batches are sent and stored compressed, transparently for consumers. All limits apply to uncompressed records.
   // Larger batches compress better: a `linger` of 20 ms or more helps.

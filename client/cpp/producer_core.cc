@@ -3,15 +3,16 @@
 #include <algorithm>
 #include <utility>
 
+#include "client/cpp/discovery.h"
 #include "client/cpp/producer_stream.h"
 #include "client/cpp/record_size.h"
 #include "flotilla/v1/produce.pb.h"
+#include "proto/methods.h"
 #include "proto/partitioner.h"
 
 namespace flotilla::client {
 namespace {
 
-constexpr char kProduceStream[] = "/flotilla.v1.ProduceService/ProduceStream";
 constexpr Duration kRefreshTimeout = std::chrono::seconds(2);
 constexpr size_t kFirstChunkBytes = size_t{4} << 10;
 // While a node owes answers for so much, batches that are due and not full stay open: they would wait there, and can grow instead.
@@ -117,10 +118,12 @@ Error ProducerCore::Send(const RecordView& record, const SendOptions& options, b
 
 Error ProducerCore::FindPartition(int32_t partition, bool wait) {
   if (wait && partition >= 0) {
-    OnLeadersRefreshed(client_.RefreshTopic(options_.topic, kRefreshTimeout));
+    (void)client_.RefreshTopic(options_.topic, kRefreshTimeout);
   } else {
-    AskForLeaders();  // the next record will know
+    client_.discovery().RefreshInBackground(options_.topic);  // the next record will know
   }
+  const std::lock_guard lock(mutex_);
+  LearnPartitionCount(client_.view().PartitionCount(options_.topic).value_or(0), {});
   if (partition >= 0 && partition < partition_count_) return {};
   return Error(ErrorCode::kNotFound, reasons::kPartitionNotFound, Retry::kNever,
                "topic \"" + options_.topic + "\" has partitions 0 to " + std::to_string(partition_count_ - 1) + ", not " +
@@ -251,6 +254,7 @@ void ProducerCore::Pump(size_t number, MonotonicTime now, Todo* todo) {
                              .records = batch.packed});
     stream->unanswered[correlation_id] = {.lane = number, .batch_id = batch.id, .bytes = batch.records.size(), .since = now};
     stream->unanswered_bytes += batch.records.size();
+    stream->stream->set_mode(options_.idempotent ? CallMode::kRepeatable : CallMode::kOnce);
     StartWrite(stream, todo);
   }
 }
@@ -266,7 +270,7 @@ std::shared_ptr<ProducerCore::NodeStream> ProducerCore::StreamFor(size_t number)
     stream = std::make_shared<NodeStream>(weak_from_this(), address);
     Metadata metadata;
     if (options_.require_leader) metadata.emplace_back("flotilla-require-leader", "1");
-    stream->stream = client_.ConnectionTo(address)->Open(kProduceStream, metadata, stream);
+    stream->stream = client_.ConnectionTo(address)->Open(PathOf<v1::ProduceStreamRequest>(), metadata, stream);
   }
   lane.stream = stream;
   return stream;
@@ -307,11 +311,8 @@ void ProducerCore::EndStream(const std::shared_ptr<NodeStream>& stream, const Er
   stream->ended = true;
   stream->queue.clear();
   stream->unanswered_bytes = 0;
-  if (stream->probe) todo->probes.push_back(std::move(stream->probe));
   if (const auto it = streams_.find(stream->address); it != streams_.end() && it->second == stream) streams_.erase(it);
-  if (error.code() == ErrorCode::kUnavailable || error.code() == ErrorCode::kDeadlineExceeded) {
-    client_.view().Avoid(stream->address);
-  }
+  client_.view().NoteOutcome(stream->address, error);
   const std::map<int64_t, Written> lost = std::exchange(stream->unanswered, {});
   for (const auto& [correlation_id, written] : lost) {
     ProduceLane& lane = lanes_[written.lane]->batches;
@@ -339,12 +340,12 @@ void ProducerCore::OnMessage(const std::shared_ptr<NodeStream>& stream, const By
     if (stream->ended) return;
     read_on = stream->stream;
     const MonotonicTime now = Now();
-    stream->heard_at = now;
     if (!std::exchange(stream->answered, true)) client_.view().Reached(stream->address);
     if (decoded) {
       TakeAnswer(stream, answer, now, &todo);
       for (const v1::ProduceStreamResponse& next : answer.more()) TakeAnswer(stream, next, now, &todo);
     }
+    if (stream->unanswered.empty()) read_on->set_mode(CallMode::kIdle);
   }
   read_on->Read();
   Do(std::move(todo));
@@ -398,16 +399,6 @@ void ProducerCore::OnEnd(const std::shared_ptr<NodeStream>& stream, const Error&
   Do(std::move(todo));
 }
 
-void ProducerCore::OnProbeAnswered(const std::shared_ptr<NodeStream>& stream) {
-  Todo todo;
-  {
-    const std::lock_guard lock(mutex_);
-    stream->heard_at = Now();
-    if (stream->probe) todo.probes.push_back(std::move(stream->probe));
-  }
-  Do(std::move(todo));
-}
-
 // --- Without the mutex
 
 void ProducerCore::Do(Todo todo) {
@@ -421,8 +412,7 @@ void ProducerCore::Do(Todo todo) {
     }
     if (to) to->Cancel();
   }
-  for (const auto& probe : todo.probes) probe->Cancel();
-  if (todo.refresh) AskForLeaders();
+  if (todo.refresh) client_.discovery().RefreshInBackground(options_.topic);
   for (const size_t lane : todo.identities) AskForIdentity(lane);
 }
 
@@ -533,10 +523,7 @@ void ProducerCore::Stop() {
       if (lane->open) Complete(*lane);
       lane->batches.FailAll(closed, &settled_);
     }
-    for (const auto& [address, stream] : streams_) {
-      if (stream->probe) todo.probes.push_back(std::move(stream->probe));
-      todo.cancelled.push_back(stream);
-    }
+    for (const auto& [address, stream] : streams_) todo.cancelled.push_back(stream);
   }
   room_.notify_all();
   timer_wakeup_.notify_all();
@@ -548,24 +535,6 @@ void ProducerCore::Stop() {
 }
 
 // --- What takes time, on the client's thread
-
-void ProducerCore::AskForLeaders() {
-  {
-    const std::lock_guard lock(mutex_);
-    if (stopped_ || std::exchange(refresh_pending_, true)) return;
-  }
-  client_.Post([weak = weak_from_this(), &client = client_, topic = options_.topic] {
-    // A failure shows again with the next attempt to send.
-    const Error error = client.RefreshTopic(topic, kRefreshTimeout);
-    if (const auto core = weak.lock()) core->OnLeadersRefreshed(error);
-  });
-}
-
-void ProducerCore::OnLeadersRefreshed(const Error& error) {
-  const std::lock_guard lock(mutex_);
-  refresh_pending_ = false;
-  if (error.ok()) LearnPartitionCount(client_.view().PartitionCount(options_.topic).value_or(0), {});
-}
 
 void ProducerCore::AskForIdentity(size_t number) {
   client_.Post([weak = weak_from_this(), &client = client_, number] {

@@ -39,8 +39,6 @@ class ProducerCore : public std::enable_shared_from_this<ProducerCore> {
  private:
   // The ProduceStream to one node.
   class NodeStream;
-  // A question to a node that is silent.
-  class Probe;
   struct Written {  // and not answered
     size_t lane = 0;
     uint64_t batch_id = 0;
@@ -77,7 +75,6 @@ class ProducerCore : public std::enable_shared_from_this<ProducerCore> {
     };
     std::vector<Write> writes;
     std::vector<std::shared_ptr<NodeStream>> cancelled;
-    std::vector<std::shared_ptr<Stream>> probes;  // to be cancelled
     bool refresh = false;
     std::vector<size_t> identities;
   };
@@ -106,8 +103,6 @@ class ProducerCore : public std::enable_shared_from_this<ProducerCore> {
   void TakeAnswer(const std::shared_ptr<NodeStream>& stream, const v1::ProduceStreamResponse& answer, MonotonicTime now, Todo* todo);
   void EndStream(const std::shared_ptr<NodeStream>& stream, const Error& error, MonotonicTime now, Todo* todo);
   void CheckTimes(MonotonicTime now, Todo* todo);
-  void CheckStream(const std::shared_ptr<NodeStream>& stream, MonotonicTime now, Todo* todo);
-  void StartProbe(const std::shared_ptr<NodeStream>& stream, MonotonicTime now);
   MonotonicTime NextTime() const;
 
   // --- without it
@@ -118,8 +113,6 @@ class ProducerCore : public std::enable_shared_from_this<ProducerCore> {
   // Runs the delivery callbacks. Returns the buffer bytes to free.
   size_t Tell(std::vector<SettledBatch>& settled) const;
   void RunTimer();
-  void AskForLeaders();
-  void OnLeadersRefreshed(const Error& error);
   // For a partition that is not known: it may have been added. PARTITION_NOT_FOUND.
   Error FindPartition(int32_t partition, bool wait);
   void AskForIdentity(size_t lane);
@@ -128,7 +121,6 @@ class ProducerCore : public std::enable_shared_from_this<ProducerCore> {
   void OnMessage(const std::shared_ptr<NodeStream>& stream, const Bytes& message);
   void OnWritten(const std::shared_ptr<NodeStream>& stream);
   void OnEnd(const std::shared_ptr<NodeStream>& stream, const Error& error);
-  void OnProbeAnswered(const std::shared_ptr<NodeStream>& stream);
 
   Client& client_;
   const ProducerOptions options_;
@@ -155,7 +147,6 @@ class ProducerCore : public std::enable_shared_from_this<ProducerCore> {
   int flushing_ = 0;
   uint64_t next_id_ = 1;
   MonotonicTime scanned_{};
-  bool refresh_pending_ = false;
   bool stopped_ = false;
   Error fatal_;
   std::thread timer_;

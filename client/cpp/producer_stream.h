@@ -34,9 +34,6 @@ class ProducerCore::NodeStream final : public StreamEvents, public std::enable_s
   bool writing = false;
   bool ended = false;
   bool answered = false;          // the node is alive
-  MonotonicTime heard_at{};       // of the node, here or by the probe
-  std::shared_ptr<Stream> probe;  // null: none is in flight
-  MonotonicTime probed_at{};
   std::map<int64_t, Written> unanswered;  // by correlation id, which is the order of sending
  private:
   const std::weak_ptr<ProducerCore> core_;

@@ -1,4 +1,4 @@
-// The timer thread of a producer: linger, delivery and request timeouts, and the probe of a silent node.
+// The timer thread of a producer: linger, delivery and request timeouts.
 #include <algorithm>
 #include <utility>
 
@@ -8,28 +8,9 @@
 namespace flotilla::client {
 namespace {
 
-constexpr char kGetServerInfo[] = "/flotilla.v1.ClusterService/GetServerInfo";  // answered locally by any node
 constexpr Duration kScanEvery = ProduceClock::kLookEvery;                       // how late retries and timeouts may be noticed
 
 }  // namespace
-
-class ProducerCore::Probe final : public StreamEvents {
- public:
-  Probe(std::weak_ptr<ProducerCore> core, std::shared_ptr<NodeStream> stream) : core_(std::move(core)), stream_(std::move(stream)) {}
-
-  void OnMessage(Bytes) override { Answered(); }
-  void OnEnd(const Error& error) override {
-    const bool refused = !error.ok() && error.code() != ErrorCode::kUnavailable && error.code() != ErrorCode::kCancelled;
-    if (refused) Answered();
-  }
-
- private:
-  void Answered() {
-    if (const auto core = core_.lock()) core->OnProbeAnswered(stream_);
-  }
-  const std::weak_ptr<ProducerCore> core_;
-  const std::shared_ptr<NodeStream> stream_;
-};
 
 void ProducerCore::CheckTimes(MonotonicTime now, Todo* todo) {
   while (!due_.empty() && due_.front().first <= now) {
@@ -46,35 +27,11 @@ void ProducerCore::CheckTimes(MonotonicTime now, Todo* todo) {
     lane.batches.Expire(now, &settled_);
     Pump(number, now, todo);
   }
-  for (const auto& [address, stream] : std::map(streams_)) CheckStream(stream, now, todo);
-}
-
-void ProducerCore::CheckStream(const std::shared_ptr<NodeStream>& stream, MonotonicTime now, Todo* todo) {
-  if (stream->unanswered.empty()) return;
-  const MonotonicTime since = stream->unanswered.begin()->second.since;
-  if (now - since >= options_.request_timeout) {
-    client_.view().Avoid(stream->address);
+  for (const auto& [address, stream] : streams_) {
+    if (stream->unanswered.empty() || now - stream->unanswered.begin()->second.since < options_.request_timeout) continue;
+    client_.view().Avoid(address);
     todo->cancelled.push_back(stream);  // OnEnd follows, and counts everything on it as lost
-    return;
   }
-  if (!options_.idempotent) return;  // lost batches would not be retried, so keep waiting
-  const Duration quiet = options_.silence_max / 3;
-  if (!stream->probe) {
-    if (now - std::max(since, stream->heard_at) >= quiet) StartProbe(stream, now);
-    return;
-  }
-  if (now - stream->probed_at < options_.silence_max - quiet) return;
-  const Error silent(ErrorCode::kUnavailable, reasons::kConnectionLost, Retry::kIfIdempotent,
-                     stream->address + ": does not respond, not even to a probe; is it frozen?");
-  EndStream(stream, silent, now, todo);
-  todo->cancelled.push_back(stream);
-}
-
-// Only writes, as opening a stream does: gRPC calls back on its own threads, which wait for the mutex.
-void ProducerCore::StartProbe(const std::shared_ptr<NodeStream>& stream, MonotonicTime now) {
-  stream->probed_at = now;
-  stream->probe = client_.ConnectionTo(stream->address)->Open(kGetServerInfo, {}, std::make_shared<Probe>(weak_from_this(), stream));
-  stream->probe->WriteOnlyRequest(std::string());  // the request has no fields
 }
 
 MonotonicTime ProducerCore::NextTime() const {

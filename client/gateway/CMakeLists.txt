@@ -19,7 +19,6 @@ flotilla_library(
           net/peer_certificate.cc
           net/port_monitor.cc
           net/socket.cc
-          net/status_server.cc
           net/tls_context.cc
           net/wait.cc
           net/workers.cc

@@ -13,6 +13,8 @@ namespace {
 
 // Enough for several scrapers and probes.
 constexpr size_t kStatusConnectionsMax = 64;
+constexpr size_t kStatusBodyBytesMax = 1024;
+constexpr Duration kStatusTimeout = std::chrono::seconds(10);
 // Each loop has its own connections to the nodes and its own caches.
 constexpr unsigned kDefaultThreadsMax = 8;
 constexpr Duration kClusterKeysInterval = std::chrono::milliseconds(250);
@@ -79,7 +81,8 @@ Gateway::Gateway(EventLoop& loop, GatewayConfig settings, client::ClientOptions 
       shards_{&primary_},
       http_authenticator_(loop, config_.http, primary_.backend),
       pages_({static_cast<http::MetricSource*>(this)}, {static_cast<http::ReadinessSource*>(this)}),
-      status_server_(loop, pages_) {}
+      status_settings_{.status_pages = &pages_, .body_bytes_max = kStatusBodyBytesMax, .request_timeout = kStatusTimeout, .idle_timeout = kStatusTimeout},
+      status_server_(loop, status_settings_, primary_.backend, primary_.schemas, http_authenticator_) {}
 
 Status Gateway::WatchClusterKeys() {
   const client::TlsOptions& options = config_.cluster_tls;

@@ -13,7 +13,6 @@
 #include "client/gateway/config.h"
 #include "client/gateway/http/cluster_authenticator.h"
 #include "client/gateway/http/server.h"
-#include "client/gateway/net/status_server.h"
 #include "client/gateway/shard.h"
 #include "deploy/service/service_manager.h"
 
@@ -56,7 +55,8 @@ class Gateway final : private http::MetricSource, private http::ReadinessSource 
   std::vector<Shard*> shards_;  // the primary one, and those of `shard_threads_`
   web::ClusterAuthenticator http_authenticator_;
   const http::Pages pages_;
-  StatusServer status_server_;
+  const web::Settings status_settings_;
+  web::Server status_server_;
   std::unique_ptr<TlsContext> tls_;            // null: plain text
   std::unique_ptr<Listener> kafka_listener_;   // null: none
   std::unique_ptr<Listener> http_listener_;    // null: none

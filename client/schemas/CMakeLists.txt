@@ -19,4 +19,4 @@ flotilla_library(
           record_codec.cc registry/registry.cc registry/registry_api.cc registry/registry_changes.cc registry/registry_client.cc
   HEADERS light
   PUBLIC flotilla_schema_decoders
-  PRIVATE flotilla_oidc_curl flotilla_tls ${FLOTILLA_RE2})
+  PRIVATE flotilla_http_client flotilla_tls ${FLOTILLA_RE2})

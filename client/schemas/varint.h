@@ -6,12 +6,9 @@
 #include <string>
 #include <string_view>
 
-namespace flotilla::schemas {
+#include "storage/base/varint.h"
 
-inline void AppendVarint(uint64_t number, std::string& out) {
-  for (; number >= 0x80; number >>= 7U) out += static_cast<char>(number | 0x80U);
-  out += static_cast<char>(number);
-}
+namespace flotilla::schemas {
 
 // Removes it from `in`. Nothing: it is truncated, or longer than ten bytes.
 inline std::optional<uint64_t> TakeVarint(std::string_view& in) {
@@ -28,9 +25,7 @@ inline std::optional<uint64_t> TakeVarint(std::string_view& in) {
 
 inline int64_t FromZigzag(uint64_t number) { return static_cast<int64_t>((number >> 1U) ^ (0 - (number & 1U))); }
 
-inline void AppendZigzag(int64_t number, std::string& out) {
-  AppendVarint((static_cast<uint64_t>(number) << 1U) ^ (number < 0 ? UINT64_MAX : 0), out);
-}
+inline void AppendZigzag(int64_t number, std::string& out) { AppendVarint(ZigZag(number), &out); }
 
 inline std::optional<int64_t> TakeZigzag(std::string_view& in) {
   const std::optional<uint64_t> number = TakeVarint(in);

@@ -378,12 +378,6 @@ LogIndex RaftCore::MatchOf(ReplicaId id) const {
   return progress ? progress->match : LogIndex{0};
 }
 
-LogIndex RaftCore::MinMatch() const {
-  LogIndex least = log_.last();
-  for (const Progress& progress : leading_.progress) least = std::min(least, progress.match);
-  return least;
-}
-
 CoreStatus RaftCore::status() const {
   CoreStatus status = counters_;
   status.group = options_.group;

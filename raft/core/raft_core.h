@@ -284,8 +284,6 @@ class RaftCore {
   bool superseded() const { return superseded_; }
   // Whether an entry of the own term is committed: the leader knows what is committed (Raft §8).
   bool leads_surely() const;
-  // The least index that every follower has, or the end of the log without any; leader only.
-  LogIndex MinMatch() const;
   CoreStatus status() const;
   // Dies when a rule that can be seen from inside is broken. Cheap enough for tests to call after every input.
   void CheckInvariants() const;

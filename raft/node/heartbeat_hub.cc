@@ -174,6 +174,7 @@ void HeartbeatHub::SendTo(HeartbeatLink& link, Tick now, PeerOutbox& outbox) {
 // --- receiving
 
 bool HeartbeatHub::Receive(NodeId from, const NodeHeartbeat& heartbeat, Tick now) {
+  heard_at_ = now;
   HeartbeatSource& source = sources_[from];
   if (source.boot != heartbeat.boot) {
     // Another process: what the earlier one said of its set is void, and so is every stamp.
@@ -242,7 +243,7 @@ void HeartbeatHub::ReceiveReply(NodeId from, const NodeHeartbeatReply& reply, Ti
                       now < link.sent_at[reply.sequence % HeartbeatLink::kRemembered] + election_ticks_;
   if (!of_now) return;
   link.replied_sequence = reply.sequence;
-  link.heard_at = now;
+  link.heard_at = heard_at_ = now;
   if (std::exchange(link.receiver_boot, reply.receiver_boot) != reply.receiver_boot && link.replied_at != 0) {
     // Another process answers than before. If it knows the version, then from a late message, which says less than its predecessor was
     // told: it gets a version that no earlier message had.

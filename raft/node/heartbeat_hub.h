@@ -161,6 +161,7 @@ class HeartbeatHub {
   uint64_t beat() const { return beat_; }
   // Whether a majority of the group's voters has answered, as followers, something that was sent after `beat`: nobody else led before that.
   bool LedSince(const HeartbeatMember& member, uint64_t beat) const;
+  bool HearsPeers(Tick now) const { return now < heard_at_ + election_ticks_; }
   const HeartbeatCounters& counters() const { return counters_; }
 
  private:
@@ -179,6 +180,7 @@ class HeartbeatHub {
   std::map<NodeId, HeartbeatSource> sources_;
   uint64_t next_stamp_ = 1;
   uint64_t beat_ = 0;
+  Tick heard_at_ = 0;  // of any node
   HeartbeatCounters counters_;
 };
 

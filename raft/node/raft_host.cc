@@ -55,6 +55,7 @@ class RaftHost::Impl final : public HostPort, public GroupDirectory {
     return found == groups_.end() ? nullptr : found->second.get();
   }
   HeartbeatMember* FindMember(GroupId group) override { return Find(group); }
+  const HeartbeatHub& heartbeats() const { return node_.heartbeats; }
   uint64_t Beat() const { return node_.heartbeats.beat(); }
   bool LedSince(GroupId group, uint64_t beat) const {
     const Group* found = Find(group);
@@ -479,6 +480,8 @@ const RaftCore* RaftHost::Find(GroupId group) const {
 uint64_t RaftHost::Beat() const { return impl_->Beat(); }
 
 bool RaftHost::LedSince(GroupId group, uint64_t beat) const { return impl_->LedSince(group, beat); }
+
+bool RaftHost::HearsPeers() const { return impl_->heartbeats().HearsPeers(now()); }
 
 Result<GroupCounters> RaftHost::Counters(GroupId group) const {
   const Group* found = impl_->Find(group);

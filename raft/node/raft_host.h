@@ -175,6 +175,8 @@ class RaftHost final : public storage::WriteSink {
   // nothing.
   uint64_t Beat() const;
   bool LedSince(GroupId group, uint64_t beat) const;
+  // Whether any other node has sent a heartbeat, or replied to one, within the last election timeout.
+  bool HearsPeers() const;
   Result<GroupCounters> Counters(GroupId group) const;
   HostCounters counters() const;
   raft::Tick now() const;

@@ -25,6 +25,8 @@ inline constexpr Duration kForwardConnectMax = std::chrono::milliseconds(200);
 
 // A call that was passed on and does no harm twice is asked for again after so long.
 inline constexpr Duration kRepeatAfter = std::chrono::seconds(5);
+// Once a new leader is known, a repeatable request waits this long for the deposed one, which responds at once if it is alive.
+inline constexpr uint64_t kDeposedLeaderTicks = 2;
 
 // --- Fetch
 inline constexpr size_t kFetchBytesDefault = kMiB;

@@ -368,12 +368,6 @@ LoadedConfig LoadDevConfig(const std::string& data_dir, const Environment& envir
   return loader.Finish(CheckDevRelations);
 }
 
-Config DevConfig(const std::string& data_dir) {
-  LoadedConfig loaded = LoadDevConfig(data_dir, {.hostname = "localhost"});
-  CHECK(loaded.ok()) << loaded.problems.front().ToString();
-  return std::move(loaded.config);
-}
-
 ConfigError ErrorOf(const LoadedConfig& loaded, Finding finding) {
   const auto place = static_cast<size_t>(FindKey(finding.section, finding.name) - Keys().data());
   return ErrorAt(loaded.file, loaded.settings[place], std::move(finding.text), finding.warning);

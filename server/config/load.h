@@ -66,8 +66,6 @@ LoadedConfig ParseConfig(const std::string& file, std::string_view text, const E
 // For trying out, without a file: one node on loopback that founds a cluster of its own, named "dev". The environment is
 // heard; what listens beyond loopback needs tls.insecure. `data_dir` is absolute.
 LoadedConfig LoadDevConfig(const std::string& data_dir, const Environment& environment);
-// What LoadDevConfig gives in an empty environment.
-Config DevConfig(const std::string& data_dir);
 
 // A finding as it is reported: with where its key was written, which is where it has to be changed.
 ConfigError ErrorOf(const LoadedConfig& loaded, Finding finding);

@@ -9,6 +9,6 @@ flotilla_library(
   HEADERS light
   PUBLIC flotilla_config flotilla_http flotilla_service_manager flotilla_tls
   PRIVATE flotilla_broker flotilla_security flotilla_rocks flotilla_peer_rpc flotilla_client_rpc flotilla_allocator flotilla_grpc_tuning
-          flotilla_objects flotilla_oidc_curl nlohmann_json::nlohmann_json)
+          flotilla_objects flotilla_http_client flotilla_oidc nlohmann_json::nlohmann_json)
 flotilla_binary(flotillad SOURCES main.cc HEADERS light LIBRARIES flotilla_daemon flotilla_version CLI11::CLI11)
 set_target_properties(flotillad PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/server)

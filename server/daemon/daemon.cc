@@ -33,7 +33,7 @@
 #include "server/rpc/peer/peer_server.h"
 #include "server/security/limits.h"
 #include "storage/base/random.h"
-#include "storage/oidc/curl_http.h"
+#include "storage/oidc/oauth.h"
 #include "storage/rocks/posix_file.h"
 #include "storage/rocks/rocks_store.h"
 
@@ -224,7 +224,7 @@ broker::BrokerOptions RunningNode::BrokerOptionsOf() const {
                   .reserve_bytes = config_.storage.disk_reserve_bytes};
   options.access = {.encrypts = config_.tls.mode != config::TlsMode::kOff,
                     .demands_identity = security_->client_port().identity_demanded,
-                    .provider_http = oidc::CurlHttp([this] { return providers_stopping_.load(); }),
+                    .provider_http = http_client::NewSender([this] { return providers_stopping_.load(); }),
                     .admin_reset = admin_reset_,
                     .on_admin_reset = [this] { ForgetAdminReset(config_.node.data_dir); }};
   options.disk_space = [this] { return Disk(); };

@@ -20,15 +20,17 @@ constexpr std::array<const char*, rpc::client::kCodes> kCodeNames = {
 
 double Number(uint64_t value) { return static_cast<double>(value); }
 
-// Buckets that double from 1 us.
-template <typename Counts>
-http::HistogramData Doubling(const Counts& counts, uint64_t sum_micros) {
+// The histograms of the log store end at 4 s.
+constexpr size_t kLogBuckets = 24;
+
+http::HistogramData Doubling(const DurationCounts& times, size_t buckets = DurationCounts::kBuckets) {
   http::HistogramData data;
-  for (size_t i = 0; i < counts.size(); ++i) {
-    if (i + 1 < counts.size()) data.bounds.push_back(Number(uint64_t{1} << i) / 1e6);
-    data.counts.push_back(counts[i]);
+  data.counts.resize(buckets);
+  for (size_t i = 0; i < times.counts.size(); ++i) {
+    if (i + 1 < buckets) data.bounds.push_back(Number(uint64_t{1} << i) / 1e6);
+    data.counts[std::min(i, buckets - 1)] += times.counts[i];
   }
-  data.sum = Number(sum_micros) / 1e6;
+  data.sum = Number(times.nanos_total) / 1e9;
   return data;
 }
 
@@ -310,12 +312,12 @@ void NodeMetrics::CollectBroker(http::MetricWriter& writer) const {
   CollectRacks(counters->rack_bytes, writer);
   for (const auto& [stage, times] : {std::pair{"queue", &counters->stages.queue}, std::pair{"replicate", &counters->stages.replicate},
                                      std::pair{"forward", &counters->stages.forward}}) {
-    CollectStage(stage, Doubling(times->counts(), times->sum_micros()), writer);
+    CollectStage(stage, Doubling(*times), writer);
   }
   const storage::WriteStages log = store_.Stages();
   for (const auto& [stage, times] : {std::pair{"log_queue", &log.queue}, std::pair{"log_write", &log.write},
                                      std::pair{"log_sync", &log.sync}, std::pair{"log_publish", &log.publish}}) {
-    CollectStage(stage, Doubling(times->counts, times->nanos_total / 1000), writer);
+    CollectStage(stage, Doubling(*times, kLogBuckets), writer);
   }
   writer.Gauge("flotilla_subscriptions", "Number of open subscriptions.", {}, Number(counters->subscriptions));
   writer.Gauge("flotilla_subscription_buffer_bytes", "Bytes that subscriptions have buffered and clients have not yet read.", {},
@@ -362,7 +364,7 @@ void NodeMetrics::CollectGroups(const broker::GroupLags& lags, http::MetricWrite
 void NodeMetrics::CollectStore(http::MetricWriter& writer) const {
   const storage::StoreCounters store = store_.Counters();
   writer.Histogram("flotilla_fsync_seconds", "Latency of the log store's synced writes, in seconds.", {},
-                   Doubling(store.sync_times, store.sync_nanos_total / 1000));
+                   Doubling(store_.Stages().sync, kLogBuckets));
   writer.Counter("flotilla_log_entries_total", "Number of log entries written.", {}, Number(store.entries));
   writer.Counter("flotilla_log_bytes_total", "Bytes of log entries written.", {}, Number(store.bytes_written));
   writer.Gauge("flotilla_log_queue_bytes", "Bytes that are queued for the next synced write.", {}, Number(store.queue_bytes));
@@ -419,8 +421,8 @@ void NodeMetrics::CollectClients(http::MetricWriter& writer) const {
       writer.Counter("flotilla_requests_total", "Number of completed client calls, by method and gRPC status code.",
                      {{"method", method.method}, {"code", kCodeNames[code]}}, Number(method.by_code[code]));
     }
-    if (std::all_of(method.latency.begin(), method.latency.end(), [](uint64_t count) { return count == 0; })) continue;
-    const http::HistogramData latency = Doubling(method.latency, method.latency_micros_sum);
+    if (std::ranges::all_of(method.latency.counts, [](uint64_t count) { return count == 0; })) continue;
+    const http::HistogramData latency = Doubling(method.latency);
     writer.Histogram("flotilla_request_seconds",
                      "Latency from receiving a request until its response is handed to the transport, in seconds.",
                      {{"method", method.method}}, latency);

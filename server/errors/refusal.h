@@ -5,7 +5,6 @@
 //
 //   RefusalOf(status)       // kTopicExists; kNone for any other status
 //   RefusalName(...)        // "TOPIC_EXISTS"
-//   RefusalCode(...)        // 6, ALREADY_EXISTS: stands for status.code()
 //
 // Behind each one stand the details that go with it. error_codec.h makes of both kinds what clients see.
 #pragma once
@@ -113,8 +112,6 @@ enum class Refusal : uint8_t {
 inline constexpr Refusal kLastRefusal = Refusal::kQueueActive;
 
 std::string_view RefusalName(Refusal refusal);
-// The number of google.rpc.Code, some of which flotilla::Code does not have. `refusal` is not kNone.
-int RefusalCode(Refusal refusal);
 Status Refuse(Refusal refusal, std::string message);
 Refusal RefusalOf(const Status& status);
 // By RefusalName; nothing for any other text.

@@ -27,19 +27,11 @@ FeedUpdate ChangeFeed::After(LogIndex version) const {
 void ChangeFeed::Publish(Shared<Image> image) {
   const Shared<Image> before = Current();
   CHECK_GT(image->version, before->version);
-  const LogIndex version = image->version;
   auto change = std::make_shared<const Difference>(Between(*before, *image));
-  {
-    MutexLock lock(mutex_);
-    current_ = std::move(image);
-    changes_.push_back(std::move(change));
-    if (changes_.size() > changes_max_) changes_.pop_front();
-  }
-  for (FeedWatcher* watcher : watchers_) watcher->OnMetadata(version);
+  MutexLock lock(mutex_);
+  current_ = std::move(image);
+  changes_.push_back(std::move(change));
+  if (changes_.size() > changes_max_) changes_.pop_front();
 }
-
-void ChangeFeed::AddWatcher(FeedWatcher& watcher) { watchers_.push_back(&watcher); }
-
-void ChangeFeed::RemoveWatcher(FeedWatcher& watcher) { std::erase(watchers_, &watcher); }
 
 }  // namespace flotilla::metadata

@@ -65,7 +65,6 @@ class CompactionState {
   int64_t begun_ms() const { return begun_ms_; }
   // The size and the tombstone count of the records that no compaction covers yet.
   uint64_t new_bytes() const { return new_bytes_; }
-  uint64_t new_tombstones() const { return new_tombstones_; }
   // The part of those that is before the last stable offset, estimated from the number of records.
   struct NewData {
     uint64_t bytes = 0;

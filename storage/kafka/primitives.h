@@ -11,25 +11,15 @@
 #include <utility>
 
 #include "storage/base/bytes.h"
+#include "storage/base/varint.h"
 
 namespace flotilla::kafka_batch {
-
-inline constexpr size_t kVarintBytesMax = 10;
-
-constexpr uint64_t ZigZag(int64_t value) { return (static_cast<uint64_t>(value) << 1) ^ static_cast<uint64_t>(value >> 63); }
-constexpr size_t VarintSize(uint64_t value) { return (static_cast<size_t>(std::bit_width(value | 1)) + 6) / 7; }
 
 // The Put functions return the end of what they wrote. The caller has reserved the space.
 template <typename Integer>
 char* PutInt(char* out, Integer value) {
   const auto bits = static_cast<uint64_t>(static_cast<int64_t>(value));
   for (size_t i = sizeof(Integer); i > 0; --i) *out++ = static_cast<char>(bits >> (8 * (i - 1)));
-  return out;
-}
-
-inline char* PutVarint(char* out, uint64_t value) {
-  for (; value >= 0x80; value >>= 7) *out++ = static_cast<char>(value | 0x80);
-  *out++ = static_cast<char>(value);
   return out;
 }
 

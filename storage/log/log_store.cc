@@ -1,7 +1,6 @@
 #include "storage/log/log_store.h"
 
 #include <algorithm>
-#include <bit>
 
 namespace flotilla::storage {
 namespace {
@@ -14,10 +13,6 @@ bool HasChunkFrom(const WriteTask& task, uint32_t number) {
 }
 
 }  // namespace
-
-size_t SyncBucket(uint64_t nanos) {
-  return std::min<size_t>(static_cast<size_t>(std::bit_width(nanos / 1000)), std::tuple_size_v<SyncTimes> - 1);
-}
 
 size_t WriteTask::bytes() const {
   size_t sum = kPartOverheadBytes;

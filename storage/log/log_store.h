@@ -186,17 +186,12 @@ class LogReader {
   virtual Result<Bytes> ReadSnapshotChunk(GroupId group, uint64_t id, uint32_t number) const = 0;
 };
 
-// How long syncs took: bucket i counts those below 2^i microseconds that are in none before it; the last one has no end (4 s and more).
-using SyncTimes = std::array<uint64_t, 24>;
-size_t SyncBucket(uint64_t nanos);
-
 // Of the synced writes, since the start.
 struct SyncCounters {
   uint64_t syncs = 0;
   uint64_t sync_nanos_total = 0;
   uint64_t sync_nanos_max = 0;
   uint64_t sync_nanos_running = 0;  // now: how long the write under way takes already; 0: none
-  SyncTimes sync_times{};
 };
 
 // Numbers that people watch. All of them since the start, unless said otherwise.

@@ -109,7 +109,6 @@ void MemoryStore::CountSync() {
   ++counters_.syncs;
   counters_.sync_nanos_total += nanos;
   counters_.sync_nanos_max = std::max(counters_.sync_nanos_max, nanos);
-  ++counters_.sync_times[SyncBucket(nanos)];
 }
 
 Status MemoryStore::CheckBeforeWrite(const WriteTask& task) {

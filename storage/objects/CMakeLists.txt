@@ -1,9 +1,8 @@
 # The interface has a library of its own, so that only programs that open a store link libcurl.
 flotilla_library(flotilla_object_store SOURCES object_store.cc PUBLIC flotilla_base)
 
-find_library(FLOTILLA_CURL curl REQUIRED) # libcurl4-openssl-dev
 flotilla_library(
   flotilla_objects
   SOURCES credentials.cc directory_store.cc interruptible_store.cc s3_protocol.cc s3_store.cc stores.cc
   PUBLIC flotilla_object_store
-  PRIVATE flotilla_tls ${FLOTILLA_CURL})
+  PRIVATE flotilla_http_client flotilla_tls)

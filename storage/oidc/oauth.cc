@@ -2,6 +2,8 @@
 
 #include <algorithm>
 #include <array>
+#include <cstdlib>
+#include <fstream>
 #include <utility>
 #include <vector>
 
@@ -12,6 +14,8 @@ namespace flotilla::oidc {
 namespace {
 
 constexpr std::string_view kDiscoveryPath = "/.well-known/openid-configuration";
+constexpr char kServiceAccountToken[] = "/var/run/secrets/kubernetes.io/serviceaccount/token";
+constexpr char kServiceAccountCa[] = "/var/run/secrets/kubernetes.io/serviceaccount/ca.crt";
 constexpr size_t kUrlBytesMax = 1024;
 constexpr size_t kQuotedResponseBytesMax = 200;
 constexpr std::array<std::string_view, 5> kSecretFields = {"client_secret", "code", "code_verifier", "device_code", "refresh_token"};
@@ -34,8 +38,8 @@ bool RepeatsSecret(std::string_view text, const std::vector<std::string>& secret
   });
 }
 
-Result<Json> Exchange(const Http& http, const HttpRequest& request, const std::vector<std::string>& secrets = {}) {
-  const Result<HttpResponse> response = http(request);
+Result<Json> Exchange(const Http& http, const http_client::Request& request, const std::vector<std::string>& secrets = {}) {
+  const Result<http_client::Response> response = http(request);
   if (!response.ok()) return ProviderError(request.url, response.status().message());
   const Json body = Json::ParseObject(response->body);
   if (std::string error = Excerpt(body["error"]); !error.empty()) {
@@ -57,7 +61,7 @@ Result<Json> Exchange(const Http& http, const HttpRequest& request, const std::v
   return body;
 }
 
-Result<std::string> FetchKeys(const Http& http, const HttpRequest& request) {
+Result<std::string> FetchKeys(const Http& http, const http_client::Request& request) {
   FLOTILLA_ASSIGN_OR_RETURN(const Json key_set, Exchange(http, request));
   Result<std::string> keys = UsableKeys(key_set.Dump());
   return keys.ok() ? keys : ProviderError(request.url, keys.status().message());
@@ -103,19 +107,34 @@ Result<Discovery> Discover(const Http& http, const DiscoverySource& source) {
 
 // The document's jwks_uri may be an address that pods cannot reach.
 Result<Discovery> DiscoverKubernetes(const Http& http) {
-  FLOTILLA_ASSIGN_OR_RETURN(const Json document, Exchange(http, {.url = std::string(kDiscoveryPath), .to_kubernetes = true}));
-  FLOTILLA_ASSIGN_OR_RETURN(std::string keys, FetchKeys(http, {.url = "/openid/v1/jwks", .to_kubernetes = true}));
+  const char* host = std::getenv("KUBERNETES_SERVICE_HOST");
+  const char* port = std::getenv("KUBERNETES_SERVICE_PORT");
+  http_client::Request request{.url = {}, .may_use_proxy = false};
+  std::string token;  // read each time, because the kubelet replaces it
+  if (host == nullptr || port == nullptr || !(std::ifstream(kServiceAccountToken) >> token) ||
+      !std::getline(std::ifstream(kServiceAccountCa), request.ca_certificates, '\0')) {
+    return Status(Reason::kInvalidArgument, "the controller is not in a Kubernetes pod with a service account token");
+  }
+  const bool ipv6 = std::string_view(host).find(':') != std::string_view::npos;
+  const std::string server = "https://" + (ipv6 ? "[" + std::string(host) + "]" : host) + ":" + port;
+  request.headers = {"Authorization: Bearer " + token};
+  request.url = server + std::string(kDiscoveryPath);
+  FLOTILLA_ASSIGN_OR_RETURN(const Json document, Exchange(http, request));
+  request.url = server + "/openid/v1/jwks";
+  FLOTILLA_ASSIGN_OR_RETURN(std::string keys, FetchKeys(http, request));
   return Discovery{.issuer = document["issuer"].text(), .keys = std::move(keys)};
 }
 
-Result<Json> PostForm(const Http& http, HttpRequest request, const std::map<std::string, std::string>& form) {
+Result<Json> PostForm(const Http& http, http_client::Request request, const std::map<std::string, std::string>& form) {
   if (!IsSecureUrl(request.url)) return Status(Reason::kInvalidArgument, "the provider has no HTTPS endpoint for this flow");
+  std::string body;
   std::vector<std::string> secrets;
   for (const auto& [name, value] : form) {
     if (value.empty()) continue;
-    request.form += (request.form.empty() ? "" : "&") + name + "=" + PercentEncoded(value);
+    body += (body.empty() ? "" : "&") + name + "=" + PercentEncoded(value);
     if (std::ranges::count(kSecretFields, name) != 0) secrets.push_back(value);
   }
+  request.body = body;
   return Exchange(http, request, secrets);
 }
 

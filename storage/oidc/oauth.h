@@ -1,36 +1,17 @@
 // The requests to an OpenID provider. They block. Errors are INVALID_ARGUMENT, and name the URL and the cause.
 #pragma once
 
-#include <functional>
 #include <map>
 #include <string>
 #include <string_view>
 
-#include "storage/base/clock.h"
 #include "storage/base/status.h"
 #include "storage/oidc/json.h"
+#include "storage/http/http_client.h"
 
 namespace flotilla::oidc {
 
-struct HttpRequest {
-  std::string url;
-  std::string ca_certificates = {};  // PEM; empty: the system's
-  std::string form = {};             // not empty: a POST
-  // `url` is a path on the Kubernetes API server of this pod, whose service account makes the request.
-  bool to_kubernetes = false;
-  // For other APIs than a provider's.
-  std::string method = {};
-  std::string json = {};  // the body
-  std::string authorization = {};
-  size_t response_bytes_max = size_t{1} << 20;
-  Duration timeout = std::chrono::seconds(5);
-};
-struct HttpResponse {
-  int status = 0;
-  std::string body;
-};
-// Follows no redirect. Any thread.
-using Http = std::function<Result<HttpResponse>(const HttpRequest&)>;
+using Http = http_client::Sender;
 
 // An HTTPS URL, or one with HTTP to loopback.
 bool IsSecureUrl(std::string_view url);
@@ -56,7 +37,7 @@ Result<Discovery> DiscoverKubernetes(const Http& http);
 
 // Posts a form to an OAuth endpoint, without its empty fields. If the provider refuses, the error has its code as the detail "error".
 // Any other error is transient. No error repeats a secret of the form.
-Result<Json> PostForm(const Http& http, HttpRequest request, const std::map<std::string, std::string>& form);
+Result<Json> PostForm(const Http& http, http_client::Request request, const std::map<std::string, std::string>& form);
 // The ID token of a token response, or its access token if it has none.
 std::string JwtIn(const Json& response);
 

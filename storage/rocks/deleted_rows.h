@@ -13,9 +13,8 @@
 
 namespace flotilla::storage {
 
-// A column family's index in the pool of all families.
+// A column family's index in the pool of all families. 0 is RocksDB's default family, which stays empty.
 using Family = size_t;
-inline constexpr Family kDefaultFamily = 0;
 inline constexpr Family kMetaFamily = 1;
 inline constexpr Family kStateFamily = 2;
 inline constexpr Family kSnapshotsFamily = 3;

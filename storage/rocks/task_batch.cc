@@ -7,6 +7,7 @@
 #include "storage/base/coding.h"
 #include "storage/rocks/reader.h"
 #include "storage/rocks/rocks_status.h"
+#include "storage/base/varint.h"
 
 namespace flotilla::storage {
 namespace {
@@ -30,7 +31,6 @@ std::vector<LogIndex> IndexesOf(const std::vector<Entry>& entries) {
   return indexes;
 }
 
-size_t VarintBytes(uint64_t number) { return (static_cast<size_t>(std::bit_width(number | 1)) + 6) / 7; }
 
 }  // namespace
 
@@ -175,8 +175,8 @@ std::optional<BatchMark> TaskBatch::MarkOf(const Entry& entry, uint32_t family) 
   if (from_bytes == 0 || entry.payload.size() < from_bytes) return std::nullopt;
   // In a WriteBatch a row is a tag, the family, and key and value, each behind its length.
   constexpr size_t kFrontBytes = kRowPrefixBytes + kEncodedHeaderBytes;
-  const size_t before_value = 1 + VarintBytes(engine_.log(family)->GetID()) + VarintBytes(kLogKeyBytes) + kLogKeyBytes +
-                              VarintBytes(kFrontBytes + entry.payload.size());
+  const size_t before_value = 1 + VarintSize(engine_.log(family)->GetID()) + VarintSize(kLogKeyBytes) + kLogKeyBytes +
+                              VarintSize(kFrontBytes + entry.payload.size());
   return BatchMark{.batch = start_.number, .offset = batch_.GetDataSize() + before_value + kFrontBytes};
 }
 

@@ -275,9 +275,7 @@ void Writer::SyncEvidence(bool now_or_never) {
 
 void Writer::CountSyncs(SyncCounters* counters) const {
   counters->syncs = numbers_.syncs.load(std::memory_order_relaxed);
-  const StageCounts syncs = numbers_.stages.sync.Read();
-  counters->sync_times = syncs.counts;
-  counters->sync_nanos_total = syncs.nanos_total;
+  counters->sync_nanos_total = numbers_.stages.sync.Read().nanos_total;
   counters->sync_nanos_max = numbers_.sync_nanos_max.load(std::memory_order_relaxed);
   if (const MonotonicTime since = numbers_.writing_since.load(std::memory_order_relaxed); since != MonotonicTime{}) {
     counters->sync_nanos_running = static_cast<uint64_t>(std::max(parts_.clock.Now() - since, Duration::zero()).count());
@@ -285,7 +283,7 @@ void Writer::CountSyncs(SyncCounters* counters) const {
 }
 
 WriteStages Writer::Stages() const {
-  const WriteStagesOf<StageHistogram>& stages = numbers_.stages;
+  const WriteStagesOf<DurationHistogram>& stages = numbers_.stages;
   return {.queue = stages.queue.Read(), .write = stages.write.Read(), .sync = stages.sync.Read(), .publish = stages.publish.Read()};
 }
 

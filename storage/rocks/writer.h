@@ -103,7 +103,7 @@ class Writer {
   };
   struct Numbers {
     std::atomic<uint64_t> syncs{0}, sync_nanos_max{0};
-    WriteStagesOf<StageHistogram> stages;
+    WriteStagesOf<DurationHistogram> stages;
     std::atomic<MonotonicTime> writing_since{};  // the epoch: nothing is being written
     std::atomic<uint64_t> tasks{0}, entries{0}, bytes_written{0}, refused_disk_full{0};
   };

@@ -1,5 +1,5 @@
-// Arbitrary bytes as each text that the gateway parses: its configuration file, an HTTP request at the metrics port, another gateway's
-// registration, a topic id, and a client's text in a log line.
+// Arbitrary bytes as each text that the gateway parses: its configuration file, another gateway's registration, a topic id, and a client's
+// text in a log line.
 #include <algorithm>
 #include <optional>
 #include <string>
@@ -8,7 +8,6 @@
 #include "client/gateway/config.h"
 #include "client/gateway/kafka/ids.h"
 #include "client/gateway/net/logging.h"
-#include "client/gateway/net/status_server.h"
 #include "tests/fuzz/fuzz.h"
 
 using namespace flotilla;
@@ -19,10 +18,6 @@ FLOTILLA_FUZZ(input) {
 
   const Result<GatewayConfig> loaded = LoadConfig({.file_name = "gateway.yaml", .file_text = text, .overrides = {}});
   if (loaded.ok()) CHECK(loaded->listen ? loaded->advertise.has_value() : loaded->http_listen.has_value());
-
-  const std::string response = HttpResponseTo(text, http::Pages({}, {}), /*now_ms=*/0);
-  CHECK(response.starts_with("HTTP/1.1 "));
-  CHECK_NE(response.find("\r\n\r\n"), std::string::npos);
 
   if (const std::optional<GatewayInfo> registered = ParseRegistration(1, text)) {
     CHECK(ParseRegistration(1, config::ToString(registered->address) + " " + registered->rack) == registered);

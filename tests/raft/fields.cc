@@ -87,7 +87,6 @@ FieldMap CoreFields(const Replica& replica) {
                      {"pending_reads", Text(s.pending_reads)},
                      {"fault", std::string(s.fault.ok() ? "none" : ReasonName(s.fault.reason()))},
                      {"surely", YesNo(core.role() == Role::kLeader && core.leads_surely())},
-                     {"min_match", core.role() == Role::kLeader ? Text(core.MinMatch()) : "-"},
                      {"elections", Text(s.elections_started)},
                      {"elections_won", Text(s.elections_won)},
                      {"refused_here", Text(s.appends_refused_here)},

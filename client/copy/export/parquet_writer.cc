@@ -5,6 +5,7 @@
 
 #include "client/cpp/compression.h"
 #include "storage/base/coding.h"
+#include "storage/base/varint.h"
 
 // Field numbers and enum values are those of parquet.thrift in the Apache Parquet format.
 namespace flotilla::copy {
@@ -18,11 +19,6 @@ constexpr int kParquetZstd = 6;
 int PhysicalTypeOf(ParquetType type) {
   if (type == ParquetType::kInt32) return 1;
   return type == ParquetType::kBytes || type == ParquetType::kText ? 6 : 2;
-}
-
-void AppendParquetVarint(uint64_t number, std::string* out) {
-  for (; number >= 0x80; number >>= 7) out->push_back(static_cast<char>(number | 0x80));
-  out->push_back(static_cast<char>(number));
 }
 
 void AppendParquetNumber(ParquetType type, int64_t number, std::string* out) {
@@ -57,20 +53,20 @@ class ParquetWriter::Thrift {
   // The numbers of this file are never negative.
   Thrift& Number(int field, Type type, size_t number) {
     Field(field, type);
-    AppendParquetVarint(number << 1, out_);
+    AppendVarint(number << 1, out_);
     return *this;
   }
   Thrift& Enum(int field, int value) { return Number(field, kI32, static_cast<size_t>(value)); }
   Thrift& Text(int field, std::string_view text) {
     Field(field, kBinary);
-    AppendParquetVarint(text.size(), out_);
+    AppendVarint(text.size(), out_);
     out_->append(text);
     return *this;
   }
   Thrift& List(int field, Type type, size_t count) {
     Field(field, kList);
     out_->push_back(static_cast<char>(std::min<size_t>(count, 15) << 4 | type));
-    if (count >= 15) AppendParquetVarint(count, out_);
+    if (count >= 15) AppendVarint(count, out_);
     return *this;
   }
 
@@ -132,7 +128,7 @@ size_t ParquetWriter::WriteColumn(Column& column, Thrift& metadata) {
   if (column.schema.optional) {
     // The definition levels, as one bit-packed run.
     std::string run;
-    AppendParquetVarint(column.present.size() << 1 | 1, &run);
+    AppendVarint(column.present.size() << 1 | 1, &run);
     run += std::exchange(column.present, {});
     AppendLittle<uint32_t>(static_cast<uint32_t>(run.size()), &page);
     page += run;

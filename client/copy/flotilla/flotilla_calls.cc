@@ -1,7 +1,6 @@
 #include "client/copy/flotilla/flotilla_calls.h"
 
 #include <algorithm>
-#include <thread>
 #include <utility>
 
 #include "client/copy/patterns.h"
@@ -23,7 +22,7 @@ Error ListNextPartitionOffsets(client::Client& client, const TopicKey& topic, in
   }
   v1::ListOffsetsResponse response;
   if (Error error = client.Call(request, &response); !error.ok()) return error;
-  if (response.results_size() != request.items_size()) return MalformedResponseError(kListOffsetsMethod);
+  if (response.results_size() != request.items_size()) return MalformedResponseError(PathOf<v1::ListOffsetsRequest>());
   for (const v1::ListOffsetsResult& result : response.results()) {
     if (result.has_error()) return PartitionItemError(topic, static_cast<int32_t>(all->size()), result.error());
     const v1::PartitionOffsets& offsets = result.offsets();
@@ -57,21 +56,9 @@ Error MalformedResponseError(const std::string& method) {
                "the response to " + method + " is malformed");
 }
 
-Error RetryTransientErrors(client::Client& client, const std::function<Error()>& attempt) {
-  constexpr Duration kPause = std::chrono::milliseconds(100);
-  const MonotonicTime deadline = client.clock().Now() + client.options().call_timeout;
-  while (true) {
-    Error error = attempt();
-    if (error.ok() || error.reason() == client::reasons::kUnreachable || !client::WorthAnotherAttempt(error, true)) return error;
-    const Duration pause = std::max(kPause, error.retry_after());
-    if (client.clock().Now() + pause >= deadline) return error;
-    std::this_thread::sleep_for(pause);
-  }
-}
-
 Result<v1::GetServerInfoResponse> ReadServerInfo(client::Client& client) {
   v1::GetServerInfoResponse info;
-  const Error failure = RetryTransientErrors(client, [&]() -> Error {
+  const Error failure = client.WithRetries([&]() -> Error {
     if (Error error = client.Call(v1::GetServerInfoRequest(), &info); !error.ok()) return error;
     if (info.cluster_id().empty()) {
       return Error(client::ErrorCode::kFailedPrecondition, client::reasons::kNotInitialized, client::Retry::kNever,
@@ -124,7 +111,7 @@ Result<std::vector<PartitionOffsets>> ListPartitionOffsets(client::Client& clien
       all.emplace_back();
       continue;
     }
-    const Error error = RetryTransientErrors(client, [&] { return ListNextPartitionOffsets(client, topic, end, &all); });
+    const Error error = client.WithRetries([&] { return ListNextPartitionOffsets(client, topic, end, &all); });
     if (!error.ok()) return error;
   }
   return all;

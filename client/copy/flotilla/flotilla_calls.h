@@ -3,7 +3,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <optional>
 #include <set>
 #include <string>
@@ -14,11 +13,10 @@
 #include "flotilla/v1/admin.pb.h"
 #include "flotilla/v1/cluster.pb.h"
 #include "flotilla/v1/consume.pb.h"
+#include "proto/methods.h"
 
 namespace flotilla::copy {
 
-inline constexpr char kFetchMethod[] = "/flotilla.v1.ConsumeService/Fetch";
-inline constexpr char kListOffsetsMethod[] = "/flotilla.v1.ConsumeService/ListOffsets";
 // The API's limit for the items, partitions or offsets of a request, and for a page.
 inline constexpr int32_t kItemsPerRequestMax = 1000;
 
@@ -28,9 +26,6 @@ Error PartitionItemError(const TopicKey& topic, int32_t partition, const v1::Err
 // The end of the partitions from `first` on that one request takes, up to the next skipped one.
 int32_t EndOfPartitionRun(int32_t first, int32_t partition_count, const std::set<int32_t>& skipped);
 Error MalformedResponseError(const std::string& method);
-
-// Repeats an idempotent `attempt` after transient errors, for the client's call timeout. Client::Call retries only errors of a whole call.
-Error RetryTransientErrors(client::Client& client, const std::function<Error()>& attempt);
 
 // Merges all pages of a list into `all`.
 template <typename Request, typename Response>

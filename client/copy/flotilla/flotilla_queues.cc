@@ -113,7 +113,7 @@ Error ImportQueueState(client::Client& client, const v1::QueueState& state, bool
   if (Error error = CheckClusterHasQueues(client); !error.ok()) return error;
   if (Error error = KeepSettingsOfSharedQueue(client, request.mutable_state()); !error.ok()) return error;
   // ImportQueue takes no condition on the modes, so they are checked before each attempt.
-  return RetryTransientErrors(client, [&] {
+  return client.WithRetries([&] {
     if (Error error = copies_only ? CheckQueueTopicsAreCopies(client, state) : Error(); !error.ok()) return error;
     v1::ImportQueueResponse response;
     return client.Call(request, &response, {.idempotent = false});

@@ -17,12 +17,10 @@
 namespace flotilla::copy {
 namespace {
 
-constexpr char kReaderSubscribeMethod[] = "/flotilla.v1.ConsumeService/Subscribe";
 constexpr Duration kReaderMaintenanceInterval = std::chrono::milliseconds(100);
 constexpr Duration kReaderRetryBackoff = std::chrono::milliseconds(200);
 constexpr Duration kReaderProbeAfterIdle = std::chrono::milliseconds(500);
 constexpr Duration kReaderProbeTimeout = std::chrono::seconds(10);
-constexpr Duration kReaderSilenceMax = std::chrono::seconds(30);  // brokers send heartbeats every 10
 constexpr int32_t kReaderProbeBytes = 64 << 10;
 // Subscriptions to one node that are not full. New cursors beyond that replace the smallest, so the others are not interrupted.
 constexpr size_t kReaderSubscriptionsPerNode = 4;
@@ -107,7 +105,6 @@ class FlotillaReader final : public Reader {
       if (probes_.contains(arrival.call)) OnProbeResponse(arrival);
       else if (subscriptions_.contains(arrival.call)) OnSubscriptionArrival(arrival);
     }
-    if (arrivals.empty()) DropSilentSubscriptions();
     return std::exchange(events_, {});
   }
 
@@ -129,7 +126,6 @@ class FlotillaReader final : public Reader {
   struct Subscription {
     std::string address;
     std::map<PartitionName, CursorId> cursors = {};
-    MonotonicTime heard_at = {};
     size_t discarded_bytes = 0;
   };
   struct ProbedCursor {
@@ -168,14 +164,14 @@ class FlotillaReader final : public Reader {
       Unsubscribe(by_size.begin()->second);
     }
     while (!ids.empty()) {
-      Subscription subscription{.address = address, .heard_at = client_.clock().Now()};
+      Subscription subscription{.address = address};
       std::vector<CursorId> rest;
       for (const CursorId id : ids) {
         const ReadFrom& from = cursors_.at(id).from;
         const bool full = std::ssize(subscription.cursors) == kItemsPerRequestMax;
         if (full || !subscription.cursors.try_emplace({from.topic.name, from.partition}, id).second) rest.push_back(id);
       }
-      const CallId call = calls_.OpenStream(address, kReaderSubscribeMethod, SubscribeRequestOf(subscription).SerializeAsString());
+      const CallId call = calls_.OpenStream(address, PathOf<v1::SubscribeRequest>(), SubscribeRequestOf(subscription).SerializeAsString());
       for (const auto& [name, id] : subscription.cursors) {
         cursors_.at(id).subscription = call;
         cursors_.at(id).checked = cursors_.at(id).last_record() == nullptr;
@@ -228,7 +224,7 @@ class FlotillaReader final : public Reader {
         partition.mutable_start()->set_offset(cursor.offset);
         partition.set_read_since_ms(cursor.from.read_since_ms);
       }
-      probes_[calls_.Call(address, kFetchMethod, request.SerializeAsString(), kReaderProbeTimeout)] = std::move(probed);
+      probes_[calls_.Call(address, PathOf<v1::FetchRequest>(), request.SerializeAsString(), kReaderProbeTimeout)] = std::move(probed);
     }
   }
 
@@ -237,7 +233,6 @@ class FlotillaReader final : public Reader {
   void OnSubscriptionArrival(const Arrival& arrival) {
     if (!arrival.message) return FailSubscription(arrival.call, arrival.error);
     Subscription& subscription = subscriptions_.at(arrival.call);
-    subscription.heard_at = client_.clock().Now();
     const Bytes& message = *arrival.message;
     client::WireWalk walk(message.view());
     if (!walk.Next() || walk.field() != v1::SubscribeResponse::kBatchesFieldNumber || !walk.is_bytes()) {
@@ -272,7 +267,7 @@ class FlotillaReader final : public Reader {
   void OnSubscriptionEvent(CallId call, const Bytes& message) {
     v1::SubscribeResponse event;
     if (!event.ParseFromArray(message.data(), static_cast<int>(message.size()))) {
-      return FailSubscription(call, MalformedResponseError(kReaderSubscribeMethod));
+      return FailSubscription(call, MalformedResponseError(PathOf<v1::SubscribeRequest>()));
     }
     const std::map<PartitionName, CursorId>& ids = subscriptions_.at(call).cursors;
     if (event.has_leader()) client_.view().Learn(event.leader());
@@ -317,20 +312,6 @@ class FlotillaReader final : public Reader {
     cursor.subscribe_at = std::max(cursor.subscribe_at, client_.clock().Now() + kReaderRetryBackoff);
   }
 
-  // Only while nothing is queued: a subscription that is paused is not silent.
-  void DropSilentSubscriptions() {
-    std::vector<CallId> silent;
-    for (const auto& [call, subscription] : subscriptions_) {
-      if (client_.clock().Now() - subscription.heard_at > kReaderSilenceMax) silent.push_back(call);
-    }
-    for (const CallId call : silent) {
-      const std::string& address = subscriptions_.at(call).address;
-      client_.view().Avoid(address);
-      FailSubscription(call, Error(client::ErrorCode::kUnavailable, client::reasons::kTimedOut, client::Retry::kSafe,
-                                   address + ": the subscription has sent no heartbeat for 30 s"));
-    }
-  }
-
   // --- Probes
 
   void OnProbeResponse(const Arrival& arrival) {
@@ -343,7 +324,7 @@ class FlotillaReader final : public Reader {
       }
     }
     Error failure = arrival.error;
-    if (failure.ok() && partitions.size() != probed.size()) failure = MalformedResponseError(kFetchMethod);
+    if (failure.ok() && partitions.size() != probed.size()) failure = MalformedResponseError(PathOf<v1::FetchRequest>());
     for (size_t i = 0; i < probed.size(); ++i) {
       const auto cursor = cursors_.find(probed[i].id);
       if (cursor == cursors_.end()) continue;

@@ -21,7 +21,6 @@
 namespace flotilla::copy {
 namespace {
 
-constexpr char kSinkProduceMethod[] = "/flotilla.v1.ProduceService/Produce";
 constexpr int32_t kSinkFeatureLevelMin = 7;
 constexpr int32_t kRevisionMinFeatureLevel = 9;
 
@@ -109,7 +108,7 @@ class FlotillaSink final : public Sink {
   Result<std::vector<int64_t>> Barrier(const v1::Topic& topic) override {
     std::vector<int64_t> ends;
     while (std::ssize(ends) < topic.partition_count()) {
-      if (Error error = RetryTransientErrors(client_, [&] { return SendNextBarriers(topic, &ends); }); !error.ok()) return error;
+      if (Error error = client_.WithRetries([&] { return SendNextBarriers(topic, &ends); }); !error.ok()) return error;
     }
     return ends;
   }
@@ -120,14 +119,14 @@ class FlotillaSink final : public Sink {
 
   Result<std::optional<RecordMark>> LastRecord(const v1::Topic& topic, int32_t partition) override {
     std::optional<RecordMark> last;
-    if (Error error = RetryTransientErrors(client_, [&] { return FindLastRecord(topic, partition, &last); }); !error.ok()) return error;
+    if (Error error = client_.WithRetries([&] { return FindLastRecord(topic, partition, &last); }); !error.ok()) return error;
     return last;
   }
 
   Error ApplyStartOffsets(const v1::Topic& topic) override {
     const auto& starts = topic.copy().start_offsets();
     if (std::all_of(starts.begin(), starts.end(), [](int64_t offset) { return offset == 0; })) return {};
-    return RetryTransientErrors(client_, [&] { return TryStartOffsets(topic); });
+    return client_.WithRetries([&] { return TryStartOffsets(topic); });
   }
 
   Error CommitOffsets(const std::string& group, const std::vector<CommittedOffset>& offsets) override {
@@ -211,7 +210,7 @@ class FlotillaSink final : public Sink {
   }
 
   Result<bool> PutKey(const std::string& key, const std::string& value, bool overwrite) override {
-    if (Error error = RetryTransientErrors(client_, [&] { return CheckRevisionIsRaised(key); }); !error.ok()) return error;
+    if (Error error = client_.WithRetries([&] { return CheckRevisionIsRaised(key); }); !error.ok()) return error;
     v1::PutRequest request;
     request.set_key(key);
     request.set_value(value);
@@ -338,11 +337,11 @@ class FlotillaSink final : public Sink {
       AddCopyItem(topic, partition, &request).set_barrier(true);
     }
     v1::ProduceResponse response;
-    if (Error error = client_.Call(kSinkProduceMethod, request, &response); !error.ok()) return error;
-    if (response.results_size() != request.items_size()) return MalformedResponseError(kSinkProduceMethod);
+    if (Error error = client_.Call(PathOf<v1::ProduceRequest>(), request, &response); !error.ok()) return error;
+    if (response.results_size() != request.items_size()) return MalformedResponseError(PathOf<v1::ProduceRequest>());
     for (const v1::ProduceResult& result : response.results()) {
       if (result.has_error()) return PartitionItemError(KeyOf(topic), static_cast<int32_t>(ends->size()), result.error());
-      if (result.placements_size() != 1 || !result.placements(0).has_base_offset()) return MalformedResponseError(kSinkProduceMethod);
+      if (result.placements_size() != 1 || !result.placements(0).has_base_offset()) return MalformedResponseError(PathOf<v1::ProduceRequest>());
       ends->push_back(result.placements(0).base_offset());
     }
     return {};
@@ -375,7 +374,7 @@ class FlotillaSink final : public Sink {
         gap.set_base_offset(offset);
       }
       v1::ProduceResponse response;
-      if (Error error = client_.Call(kSinkProduceMethod, request, &response); !error.ok()) return error;
+      if (Error error = client_.Call(PathOf<v1::ProduceRequest>(), request, &response); !error.ok()) return error;
       for (const v1::ProduceResult& result : response.results()) {
         if (!result.has_error()) continue;
         Error error = PartitionItemError(KeyOf(topic), partition, result.error());
@@ -406,7 +405,7 @@ class FlotillaSink final : public Sink {
         continue;
       }
       const v1::RecordBatch& batch = *fetched->batches().rbegin();
-      if (batch.records().records().empty()) return MalformedResponseError(kFetchMethod);
+      if (batch.records().records().empty()) return MalformedResponseError(PathOf<v1::FetchRequest>());
       *last = RecordMark{.offset = batch.base_offset() + batch.records().records_size() - 1,
                          .append_timestamp_ms = batch.append_timestamp_ms(),
                          .crc32c = crc32c::Value(batch.records().records().rbegin()->SerializeAsString())};
@@ -428,7 +427,7 @@ class FlotillaSink final : public Sink {
     else wanted.mutable_start()->set_point(v1::START_POINT_LATEST);
     v1::FetchResponse response;
     if (Error error = client_.Call(request, &response); !error.ok()) return error;
-    if (response.partitions_size() != 1) return MalformedResponseError(kFetchMethod);
+    if (response.partitions_size() != 1) return MalformedResponseError(PathOf<v1::FetchRequest>());
     if (!response.partitions(0).has_error()) return std::move(*response.mutable_partitions(0));
     Error error = PartitionItemError(KeyOf(topic), partition, response.partitions(0).error());
     if (error.reason() != "OFFSET_OUT_OF_RANGE") return error;

@@ -64,7 +64,7 @@ class FlotillaSource final : public Source {
   Result<std::vector<int64_t>> OffsetsAtTime(const SourceTopic& topic, int64_t timestamp_ms) override {
     std::vector<int64_t> offsets;
     while (std::ssize(offsets) < topic.partition_count) {
-      const Error error = RetryTransientErrors(client_, [&] { return FindNextOffsetsAtTime(topic, timestamp_ms, &offsets); });
+      const Error error = client_.WithRetries([&] { return FindNextOffsetsAtTime(topic, timestamp_ms, &offsets); });
       if (!error.ok()) return error;
     }
     return offsets;
@@ -81,7 +81,7 @@ class FlotillaSource final : public Source {
         times.push_back(0);
         continue;
       }
-      if (Error error = RetryTransientErrors(client_, [&] { return ReadNextSinceTimes(topic, end, &times); }); !error.ok()) return error;
+      if (Error error = client_.WithRetries([&] { return ReadNextSinceTimes(topic, end, &times); }); !error.ok()) return error;
     }
     return times;
   }
@@ -113,7 +113,7 @@ class FlotillaSource final : public Source {
 
   Result<AccessExport> ExportAccess(const std::string& known_fingerprint) override {
     AccessExport access;
-    if (Error error = RetryTransientErrors(client_, [&] { return ExportAllPages(known_fingerprint, &access); }); !error.ok()) return error;
+    if (Error error = client_.WithRetries([&] { return ExportAllPages(known_fingerprint, &access); }); !error.ok()) return error;
     v1::GetAuthResponse auth;
     if (Error error = client_.Call(v1::GetAuthRequest(), &auth); !error.ok()) return error;
     access.certificate_rules.assign(auth.settings().certificate_rules().begin(), auth.settings().certificate_rules().end());
@@ -182,7 +182,7 @@ class FlotillaSource final : public Source {
     }
     v1::ListOffsetsResponse response;
     if (Error error = client_.Call(request, &response); !error.ok()) return error;
-    if (response.results_size() != request.items_size()) return MalformedResponseError(kListOffsetsMethod);
+    if (response.results_size() != request.items_size()) return MalformedResponseError(PathOf<v1::ListOffsetsRequest>());
     for (const v1::ListOffsetsResult& result : response.results()) {
       if (result.has_error()) return PartitionItemError(topic.key, static_cast<int32_t>(offsets->size()), result.error());
       offsets->push_back(result.offsets().offset());
@@ -204,7 +204,7 @@ class FlotillaSource final : public Source {
     }
     v1::FetchResponse response;
     if (Error error = client_.Call(request, &response); !error.ok()) return error;
-    if (response.partitions_size() != request.partitions_size()) return MalformedResponseError(kFetchMethod);
+    if (response.partitions_size() != request.partitions_size()) return MalformedResponseError(PathOf<v1::FetchRequest>());
     for (const v1::FetchedPartition& partition : response.partitions()) {
       if (partition.has_error()) return PartitionItemError(topic.key, partition.partition(), partition.error());
       times->push_back(std::max<int64_t>(partition.read_since_ms(), 1));

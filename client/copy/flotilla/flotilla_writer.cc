@@ -16,11 +16,7 @@
 namespace flotilla::copy {
 namespace {
 
-constexpr char kWriterStreamMethod[] = "/flotilla.v1.ProduceService/ProduceStream";
 constexpr Duration kWriterEndOffsetTimeout = std::chrono::seconds(10);
-// A broker responds to a request within 30 seconds.
-constexpr Duration kWriterResponseTimeout = std::chrono::seconds(40);
-constexpr Duration kWriterLeaderCheckInterval = std::chrono::milliseconds(100);
 
 // OUT_OF_ORDER: an earlier append of the cursor has failed.
 bool NeedsResync(const Error& error) {
@@ -58,8 +54,6 @@ class FlotillaWriter final : public Writer {
       if (lookups_.contains(arrival.call)) OnEndOffsets(arrival);
       else if (streams_.contains(arrival.call)) OnStreamArrival(arrival);
     }
-    LeaveFormerLeaders();
-    FailStalledStreams();
     return std::exchange(events_, {});
   }
 
@@ -78,7 +72,6 @@ class FlotillaWriter final : public Writer {
   struct NodeStream {
     std::string address;
     std::map<int64_t, SentRequest> in_flight = {};  // by correlation id
-    MonotonicTime waiting_since = {};
   };
 
   // --- End offsets
@@ -101,7 +94,7 @@ class FlotillaWriter final : public Writer {
           item.mutable_position()->set_point(v1::START_POINT_LATEST);
           asked.push_back(ids[next]);
         }
-        lookups_[calls_.Call(address, kListOffsetsMethod, request.SerializeAsString(), kWriterEndOffsetTimeout)] = std::move(asked);
+        lookups_[calls_.Call(address, PathOf<v1::ListOffsetsRequest>(), request.SerializeAsString(), kWriterEndOffsetTimeout)] = std::move(asked);
       }
     }
   }
@@ -112,7 +105,7 @@ class FlotillaWriter final : public Writer {
     const bool valid = arrival.message && response.ParseFromArray(arrival.message->data(), static_cast<int>(arrival.message->size())) &&
                        response.results_size() == std::ssize(asked);
     if (!valid) {
-      for (const CursorId id : asked) Fail(id, arrival.message ? MalformedResponseError(kListOffsetsMethod) : arrival.error);
+      for (const CursorId id : asked) Fail(id, arrival.message ? MalformedResponseError(PathOf<v1::ListOffsetsRequest>()) : arrival.error);
       return;
     }
     for (const v1::LeaderHint& hint : response.leaders()) client_.view().Learn(hint);
@@ -133,7 +126,6 @@ class FlotillaWriter final : public Writer {
     if (cursor.in_flight > 0 && streams_.at(cursor.stream).address != address) return;
     cursor.stream = StreamTo(address);
     NodeStream& stream = streams_.at(cursor.stream);
-    if (stream.in_flight.empty()) stream.waiting_since = client_.clock().Now();
     for (const Chunk& chunk : std::exchange(cursor.queued, {})) {
       Result<std::vector<CopyRequest>> requests = EncodeCopyRequests(cursor.to, chunk, next_correlation_id_);
       if (!requests.ok()) {
@@ -155,7 +147,7 @@ class FlotillaWriter final : public Writer {
     for (const auto& [call, stream] : streams_) {
       if (stream.address == address) return call;
     }
-    const CallId opened = calls_.OpenStream(address, kWriterStreamMethod, std::nullopt);
+    const CallId opened = calls_.OpenStream(address, PathOf<v1::ProduceStreamRequest>(), std::nullopt);
     streams_[opened] = {.address = address};
     return opened;
   }
@@ -164,7 +156,7 @@ class FlotillaWriter final : public Writer {
     if (!arrival.message) return FailStream(arrival.call, arrival.error);
     v1::ProduceStreamResponse response;
     if (!response.ParseFromArray(arrival.message->data(), static_cast<int>(arrival.message->size()))) {
-      return FailStream(arrival.call, MalformedResponseError(kWriterStreamMethod));
+      return FailStream(arrival.call, MalformedResponseError(PathOf<v1::ProduceStreamRequest>()));
     }
     NodeStream& stream = streams_.at(arrival.call);
     OnResponse(stream, response);
@@ -173,7 +165,6 @@ class FlotillaWriter final : public Writer {
 
   void OnResponse(NodeStream& stream, const v1::ProduceStreamResponse& response) {
     if (response.has_heartbeat()) return;
-    stream.waiting_since = client_.clock().Now();
     for (const v1::LeaderHint& hint : response.response().leaders()) client_.view().Learn(hint);
     const auto found = stream.in_flight.find(response.correlation_id());
     if (found == stream.in_flight.end()) return;  // its cursor is closed
@@ -190,49 +181,14 @@ class FlotillaWriter final : public Writer {
     for (const v1::ProduceResult& result : response.response().results()) {
       if (result.has_error()) return Error::From(result.error());
     }
-    return response.response().results_size() == item_count ? Error() : MalformedResponseError(kWriterStreamMethod);
+    return response.response().results_size() == item_count ? Error() : MalformedResponseError(PathOf<v1::ProduceStreamRequest>());
   }
 
   // --- Failures
 
-  // A slow node keeps its cursors as long as it is the leader: on a slow link, a resync would only send the same chunks again.
-  void LeaveFormerLeaders() {
-    const MonotonicTime now = client_.clock().Now();
-    if (now < check_leaders_at_) return;
-    check_leaders_at_ = now + kWriterLeaderCheckInterval;
-    for (const auto& [call, stream] : streams_) {
-      if (stream.in_flight.empty() || now - stream.waiting_since < kSlowResponse) continue;
-      calls_.OnSlowResponse(stream.address);
-      const Error moved(client::ErrorCode::kUnavailable, client::reasons::kTimedOut, client::Retry::kIfIdempotent,
-                        stream.address + ": no response to an append; retrying at another node");
-      for (const CursorId id : CursorsInFlight(stream)) {
-        const WriteTo& to = cursors_.at(id).to;
-        if (calls_.AddressFor(to.topic.name, to.partition) != stream.address) Fail(id, moved);
-      }
-    }
-  }
-
-  static std::set<CursorId> CursorsInFlight(const NodeStream& stream) {
-    std::set<CursorId> ids;
-    for (const auto& [correlation_id, request] : stream.in_flight) ids.insert(request.cursor);
-    return ids;
-  }
-
-  void FailStalledStreams() {
-    std::vector<CallId> stalled;
-    for (const auto& [call, stream] : streams_) {
-      if (!stream.in_flight.empty() && client_.clock().Now() - stream.waiting_since > kWriterResponseTimeout) stalled.push_back(call);
-    }
-    for (const CallId call : stalled) {
-      const std::string& address = streams_.at(call).address;
-      client_.view().Avoid(address);
-      FailStream(call, Error(client::ErrorCode::kDeadlineExceeded, client::reasons::kTimedOut, client::Retry::kIfIdempotent,
-                             address + ": no response to an append for 40 s"));
-    }
-  }
-
   void FailStream(CallId call, const Error& error) {
-    const std::set<CursorId> affected = CursorsInFlight(streams_.at(call));
+    std::set<CursorId> affected;
+    for (const auto& [correlation_id, request] : streams_.at(call).in_flight) affected.insert(request.cursor);
     streams_.erase(call);
     calls_.Cancel(call);
     for (const CursorId id : affected) Fail(id, error);
@@ -251,7 +207,6 @@ class FlotillaWriter final : public Writer {
   std::vector<CursorId> to_locate_;
   std::map<CallId, std::vector<CursorId>> lookups_;
   int64_t next_correlation_id_ = 1;
-  MonotonicTime check_leaders_at_ = {};
   std::vector<WriteEvent> events_;
 };
 

@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "client/cpp/discovery.h"
-#include "flotilla/v1/cluster.pb.h"
 #include "storage/base/mutex.h"
 
 namespace flotilla::copy {
@@ -14,23 +13,10 @@ namespace {
 constexpr size_t kInboxBytesMax = size_t{8} << 20;
 // Counted for each arrival, so that tiny messages are bounded too.
 constexpr size_t kInboxArrivalBytes = 256;
-constexpr Duration kLeaderRefreshTimeout = std::chrono::seconds(5);
 constexpr Duration kLeaderRefreshIntervalMin = std::chrono::seconds(1);
 constexpr Duration kLeaderRefreshIntervalMax = std::chrono::seconds(60);
 
 size_t InboxBytesOf(const Arrival& arrival) { return kInboxArrivalBytes + (arrival.message ? arrival.message->size() : 0); }
-
-// A failure costs only a hop: every node forwards.
-void LearnAllLeaders(client::Client& client, const std::string& address) {
-  if (address.empty() && !client.discovery().Fetch(std::nullopt, kLeaderRefreshTimeout).ok()) return;
-  v1::GetMetadataRequest request;
-  do {
-    v1::GetMetadataResponse response;
-    if (!client.Call(request, &response, {.timeout = kLeaderRefreshTimeout, .address = address}).ok()) return;
-    client.view().Learn(response);
-    request.set_page_token(response.next_page_token());
-  } while (!request.page_token().empty());
-}
 
 }  // namespace
 
@@ -107,40 +93,15 @@ class NodeCalls::StreamArrivals final : public client::StreamEvents, public std:
 };
 
 NodeCalls::NodeCalls(client::Client& client)
-    : client_(client), inbox_(std::make_shared<Inbox>()), refreshing_(std::make_shared<std::atomic<bool>>(false)) {}
+    : client_(client), inbox_(std::make_shared<Inbox>()) {}
 
 // A connection cancels its calls, and waits for their last callbacks.
 NodeCalls::~NodeCalls() = default;
 
 std::string NodeCalls::AddressFor(const std::string& topic, int32_t partition) {
   const bool known = partition < client_.view().PartitionCount(topic).value_or(0);
-  RefreshLeaders(known ? kLeaderRefreshIntervalMax : kLeaderRefreshIntervalMin);
+  client_.discovery().RefreshInBackground("", known ? kLeaderRefreshIntervalMax : kLeaderRefreshIntervalMin);
   return client_.view().AddressFor(topic, partition);
-}
-
-void NodeCalls::OnSlowResponse(const std::string& address) {
-  std::vector<std::string> others = client_.view().Addresses();
-  std::erase(others, address);
-  // Round robin, because another node may be down too.
-  if (!others.empty()) RefreshLeaders(kLeaderRefreshIntervalMin, others[refresh_count_ % others.size()]);
-}
-
-void NodeCalls::CheckForSlowCalls() {
-  const MonotonicTime slow_if_before = client_.clock().Now() - kSlowResponse;
-  const auto slow =
-      std::ranges::find_if(calls_, [&](const auto& call) { return call.second.unary && call.second.started_at < slow_if_before; });
-  if (slow != calls_.end()) OnSlowResponse(slow->second.address);
-}
-
-void NodeCalls::RefreshLeaders(Duration if_older_than, const std::string& address) {
-  const MonotonicTime now = client_.clock().Now();
-  if ((refreshed_at_ && now - *refreshed_at_ < if_older_than) || refreshing_->exchange(true)) return;
-  refreshed_at_ = now;
-  ++refresh_count_;
-  client_.Post([&cluster = client_, address, refreshing = refreshing_] {
-    LearnAllLeaders(cluster, address);
-    *refreshing = false;
-  });
 }
 
 client::Connection& NodeCalls::ConnectionTo(const std::string& address) {
@@ -155,15 +116,16 @@ CallId NodeCalls::Call(const std::string& address, const std::string& method, st
     if (response.ok()) inbox->Push({.call = id, .message = *std::move(response)});
     else inbox->Push({.call = id, .error = response.error()});
   };
-  calls_[id] = {.address = address,
-                .started_at = client_.clock().Now(),
-                .unary = ConnectionTo(address).StartCall(method, {Bytes(std::move(request))}, timeout, {}, done)};
+  const auto call = ConnectionTo(address).StartCall(method, {Bytes(std::move(request))}, timeout, {}, done);
+  call->set_mode(client::CallMode::kRepeatable);
+  calls_[id] = {.address = address, .unary = call};
   return id;
 }
 
 CallId NodeCalls::OpenStream(const std::string& address, const std::string& method, std::optional<std::string> only_request) {
   const CallId id = ++last_call_;
   const std::shared_ptr<client::Stream> stream = std::make_shared<StreamArrivals>(id, inbox_)->Open(ConnectionTo(address), method);
+  stream->set_mode(client::CallMode::kRepeatable);
   calls_[id] = {.address = address, .stream = stream};
   if (only_request) stream->WriteOnlyRequest(*std::move(only_request));
   return id;
@@ -187,14 +149,13 @@ void NodeCalls::Cancel(CallId call) {
 
 std::vector<Arrival> NodeCalls::Poll(size_t bytes_max, Duration timeout) {
   std::vector<Arrival> arrivals = inbox_->Take(bytes_max, timeout);
-  if (arrivals.empty()) CheckForSlowCalls();  // else the response may be queued
   for (const Arrival& arrival : arrivals) {
     const auto call = calls_.find(arrival.call);
     if (call == calls_.end()) continue;
     const client::ErrorCode code = arrival.error.code();
     if (code == client::ErrorCode::kUnavailable || code == client::ErrorCode::kDeadlineExceeded) {
       client_.view().Avoid(call->second.address);
-      RefreshLeaders(kLeaderRefreshIntervalMin);
+      client_.discovery().RefreshInBackground("", kLeaderRefreshIntervalMin);
     }
     if (call->second.unary || !arrival.message) calls_.erase(call);
   }

@@ -1,8 +1,7 @@
 // Calls and streams to the nodes of a cluster, for an owner that polls. gRPC's threads only queue what arrives, so the Flotilla reader and
-// writer have no locks. One thread at a time.
+// writer have no locks. Every call can be repeated, so it ends as soon as its node has failed. One thread at a time.
 #pragma once
 
-#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <map>
@@ -17,9 +16,6 @@
 namespace flotilla::copy {
 
 using CallId = uint64_t;
-
-// A node that has not responded for this long may be frozen or unreachable. Its connection fails only at the keepalive timeout.
-inline constexpr Duration kSlowResponse = std::chrono::seconds(1);
 
 struct Arrival {
   CallId call = 0;
@@ -38,8 +34,6 @@ class NodeCalls {
 
   // The partition's leader, or else any node, which forwards. Unknown leaders are looked up in the background.
   std::string AddressFor(const std::string& topic, int32_t partition);
-  // Asks another node for the leaders, in the background. Poll does so for a unary call that is slow.
-  void OnSlowResponse(const std::string& address);
 
   // A unary call, which has one arrival.
   CallId Call(const std::string& address, const std::string& method, std::string request, Duration timeout);
@@ -60,24 +54,17 @@ class NodeCalls {
   class StreamArrivals;
   struct OpenCall {
     std::string address;
-    MonotonicTime started_at = {};  // of a unary call
     std::shared_ptr<client::PendingCall> unary = {};
     std::shared_ptr<client::Stream> stream = {};
   };
 
   client::Connection& ConnectionTo(const std::string& address);
-  // Empty `address`: from any node.
-  void RefreshLeaders(Duration if_older_than, const std::string& address = {});
-  void CheckForSlowCalls();
 
   client::Client& client_;
   const std::shared_ptr<Inbox> inbox_;
   std::map<std::string, std::shared_ptr<client::Connection>> connections_;
   std::map<CallId, OpenCall> calls_;
   CallId last_call_ = 0;
-  std::optional<MonotonicTime> refreshed_at_;
-  size_t refresh_count_ = 0;
-  const std::shared_ptr<std::atomic<bool>> refreshing_;
 };
 
 }  // namespace flotilla::copy

@@ -16,7 +16,6 @@ namespace {
 // A conflict takes a second mirror, or a command, that writes the same topic's CopyInfo at the same moment.
 constexpr int kSetModeAttemptsMax = 10;
 
-constexpr char kCheckAccessMethod[] = "/flotilla.v1.SecurityService/CheckAccess";
 constexpr int32_t kOwnAccessCheckLevel = 9;
 
 // As `flotilla acl grant` takes it: "write topic:orders".
@@ -125,7 +124,7 @@ Error Site::CheckGrants(const std::vector<v1::Grant>& needed) {
     while (next < needed.size() && request.batch_size() < kItemsPerRequestMax) *request.add_batch() = needed[next++];
     v1::CheckAccessResponse response;
     if (Error error = client_.Call(request, &response); !error.ok()) return error;
-    if (response.batch_allowed_size() != request.batch_size()) return MalformedResponseError(kCheckAccessMethod);
+    if (response.batch_allowed_size() != request.batch_size()) return MalformedResponseError(PathOf<v1::CheckAccessRequest>());
     for (int i = 0; i < request.batch_size(); ++i) {
       if (!response.batch_allowed(i)) missing += (missing.empty() ? "" : ", ") + NeededGrantText(request.batch(i));
     }

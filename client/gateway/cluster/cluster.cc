@@ -14,10 +14,6 @@ namespace {
 
 // Below this level a node would ignore the caller's user and apply the gateway's grants.
 constexpr int32_t kFeatureLevelMin = 6;
-// An idempotent call moves on to another node after this time.
-constexpr Duration kAttemptTimeout = std::chrono::seconds(10);
-constexpr Duration kRetryBackoffMin = std::chrono::milliseconds(20);
-constexpr Duration kRetryBackoffMax = std::chrono::milliseconds(500);
 constexpr Duration kStartupCallTimeout = std::chrono::seconds(2);
 constexpr Duration kStartupBackoff = std::chrono::milliseconds(200);
 
@@ -30,10 +26,9 @@ client::Error NotReady(std::string_view reason, std::string message) {
 RawRequest ToRawRequest(const google::protobuf::Message& request, const google::protobuf::Message& response) {
   const ApiMethod* method = ApiMethodOf(request);
   CHECK(method != nullptr && method->output_type() == response.GetDescriptor()) << request.GetTypeName() << " " << response.GetTypeName();
-  RawRequest raw;
-  raw.method = PathOf(*method);
-  raw.pieces.emplace_back(request.SerializeAsString());
-  return raw;
+  const std::unique_ptr<google::protobuf::Message> identified = IsIdempotent(*method, request) ? nullptr : client::WithRequestId(request);
+  const google::protobuf::Message& sent = identified == nullptr ? request : *identified;
+  return {.method = PathOf(*method), .pieces = {Bytes(sent.SerializeAsString())}, .idempotent = IsIdempotent(*method, sent)};
 }
 
 client::Error ParseResponse(const client::Result<Bytes>& bytes, google::protobuf::Message& response) {
@@ -67,23 +62,16 @@ Task<client::Error> Cluster::Call(Caller& caller, const google::protobuf::Messag
 Task<client::Result<Bytes>> Cluster::CallRaw(Caller& caller, const RawRequest& request, const CallOptions& options) {
   const std::stop_token stop = caller.stop;
   const MonotonicTime deadline = loop_.Now() + options.wait + options.timeout;
-  std::string address = nodes_.Choose(options.address);
-  Duration backoff = kRetryBackoffMin;
-  while (true) {
+  client::Backoff backoff;
+  for (std::string address = options.address;; address.clear()) {
+    if (address.empty()) address = nodes_.view().Addresses().front();
     const Duration left = deadline - loop_.Now();
-    const Duration timeout = options.idempotent ? std::min(left, options.wait + kAttemptTimeout) : left;
+    const Duration timeout = request.idempotent ? std::min(left, options.wait + client::kAttemptTimeoutDefault) : left;
     client::Result<Bytes> response = co_await nodes_.Attempt(address, request, caller, timeout);
-    const client::Error error = response.error();
-    if (error.code() == client::ErrorCode::kUnavailable || error.code() == client::ErrorCode::kDeadlineExceeded) {
-      nodes_.view().Avoid(address);
-    }
-    const Duration pause = std::max(backoff, error.retry_after());
-    if (error.ok() || !client::WorthAnotherAttempt(error, options.idempotent) || loop_.Now() + pause >= deadline) {
-      co_return std::move(response);
-    }
-    co_await Sleep(loop_, pause, stop);
-    backoff = std::min(backoff * 2, kRetryBackoffMax);
-    address = nodes_.Choose("");
+    const std::optional<Duration> pause = backoff.BeforeRetry(response.error(), request.idempotent, deadline - loop_.Now());
+    if (!pause) co_return std::move(response);
+    const Duration duration = *pause;
+    co_await Sleep(loop_, duration, stop);
   }
 }
 

@@ -31,13 +31,12 @@ struct CallOptions {
   Duration timeout = std::chrono::seconds(25);
   // How long the node holds the call on purpose, as in a long poll.
   Duration wait = Duration::zero();
-  // False: the call is retried only if it was certainly not applied.
-  bool idempotent = true;
   // The node for the first attempt, from NodePool::LeaderOf. "": any node.
   std::string address;
 };
 
-// Serializes `request` for the method that takes its type and returns the type of `response`. That method must exist.
+// Serializes `request` for the method that takes its type and returns the type of `response`. That method must exist. A request that
+// needs a request_id to be idempotent gets one.
 RawRequest ToRawRequest(const google::protobuf::Message& request, const google::protobuf::Message& response);
 // Returns the call's error, or CORRUPT_MESSAGE if its bytes do not decode.
 client::Error ParseResponse(const client::Result<Bytes>& bytes, google::protobuf::Message& response);

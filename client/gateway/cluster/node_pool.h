@@ -1,5 +1,5 @@
-// The gRPC connections to the nodes: which node to call, and whether it still responds. Event loop thread only.
-// Addresses and partition leaders come from the C++ client's discovery.
+// An event loop's own gRPC connections to the nodes, and calls on them as coroutines. Event loop thread only.
+// The C++ client knows the addresses and the partition leaders, and detects failed nodes.
 #pragma once
 
 #include <cstdint>
@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "client/cpp/client.h"
+#include "client/cpp/node_monitor.h"
 #include "client/gateway/cluster/caller.h"
 #include "client/gateway/cluster/node_racks.h"
 #include "client/gateway/net/wait.h"
@@ -24,6 +25,8 @@ struct RawRequest {
   std::string method;
   // The pieces of the serialized message; at least one. Large pieces are not copied.
   std::vector<Bytes> pieces;
+  // As IsIdempotent (proto/methods.h) says. Any other call is retried only if it was certainly not applied.
+  bool idempotent = false;
 };
 
 class NodePool {
@@ -32,7 +35,7 @@ class NodePool {
   NodePool(EventLoop& loop, client::Client& client, std::string own_rack = "")
       : loop_(loop), client_(&client), racks_(std::move(own_rack)) {}
 
-  // Probes every node once a second until `stop`. Of the pools that share a client, only the primary one logs and discovers nodes.
+  // Follows the state of all nodes until `stop`. Of the pools that share a client, only the primary one logs and discovers nodes.
   Task<void> Monitor(std::stop_token stop, bool is_primary);
   // The highest that a probe has seen.
   int32_t feature_level() const { return feature_level_; }
@@ -42,46 +45,29 @@ class NodePool {
   // New calls use the TLS keys of `client`. Calls in flight finish on their connections, which do not need the previous client.
   void ReplaceClient(client::Client& client);
 
-  // `preferred` if that node responds, else another node. `preferred` may be "".
-  std::string Choose(const std::string& preferred) const;
   // The partition's leader if it is known and responds, else another node, which forwards.
-  std::string LeaderOf(std::string_view topic, int32_t partition) const;
+  std::string LeaderOf(std::string_view topic, int32_t partition) const { return client_->view().AddressFor(topic, partition); }
   // Learns leaders from responses.
   client::ClusterView& view() { return client_->view(); }
   NodeRacks& racks() { return racks_; }
 
-  // One call to one node. CANCELLED after `caller.stop`; CONNECTION_LOST if the node freezes. `request` and `caller` outlive the task.
+  // One call to one node. CANCELLED after `caller.stop`; CONNECTION_LOST if the node fails. `request` and `caller` outlive the task.
   Task<client::Result<Bytes>> Attempt(std::string address, const RawRequest& request, Caller& caller, Duration timeout);
 
   // A connection with capacity for another call or stream. Hold the pointer until that has ended, on the event loop thread.
   std::shared_ptr<client::Connection> Lease(const std::string& address);
   // False: the leased connection belongs to a client that was replaced.
   bool IsCurrent(const std::string& address, const std::shared_ptr<client::Connection>& connection);
-  // Requested when the node stops responding while another node responds.
-  std::stop_token FailoverToken(const std::string& address) { return nodes_[address].failover.get_token(); }
 
  private:
-  struct Node {
-    std::vector<std::shared_ptr<client::Connection>> connections;
-    std::stop_source failover;
-    bool responsive = true;  // until a probe fails
-    bool rejects_credentials = false;
-    bool probing = false;
-  };
-
-  Task<void> Probe(std::string address, std::stop_token stop, bool logs);
-  bool IsResponsive(const std::string& address) const;
-  void StartDiscovery();
-
   EventLoop& loop_;
   client::Client* client_;  // never null
   NodeRacks racks_;
-  std::map<std::string, Node> nodes_;
+  std::map<std::string, std::vector<std::shared_ptr<client::Connection>>> connections_;
+  std::map<std::string, client::NodeStatus> statuses_;
   int32_t feature_level_ = 0;
 };
 
 client::Error CancelledError();
-// The call was abandoned because the node at `address` stopped responding. It may have been applied.
-client::Error FailoverError(const std::string& address);
 
 }  // namespace flotilla::gateway

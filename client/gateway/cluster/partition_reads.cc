@@ -12,13 +12,14 @@
 #include "client/cpp/wire_walk.h"
 #include "client/gateway/cluster/limits.h"
 #include "flotilla/v1/consume.pb.h"
+#include "proto/methods.h"
 
 namespace flotilla::gateway {
 namespace {
 
 // A partition without a leader holds its call this long, then fails with NO_LEADER.
 constexpr Duration kFetchCallTimeout = std::chrono::seconds(10);
-// How long records wait for the calls to other nodes.
+// How long records wait for the calls to other nodes, which may be held by a partition without a leader.
 constexpr Duration kSlowNodeTimeout = std::chrono::milliseconds(500);
 
 struct FetchCall {
@@ -48,7 +49,7 @@ RawRequest EncodeFetchCall(const FetchCall& call, const ReadOptions& options) {
     else partition.mutable_start()->set_offset(read->offset);
     partition.set_max_bytes(ByteLimit(read->bytes_max));
   }
-  return {.method = "/flotilla.v1.ConsumeService/Fetch", .pieces = {Bytes(request.SerializeAsString())}};
+  return {.method = PathOf<v1::FetchRequest>(), .pieces = {Bytes(request.SerializeAsString())}, .idempotent = true};
 }
 
 // Empty if `message` has no such field.

@@ -1,9 +1,11 @@
 #include "client/gateway/cluster/produce_streams.h"
 
+#include <algorithm>
 #include <optional>
 #include <vector>
 
 #include "client/gateway/cluster/limits.h"
+#include "proto/methods.h"
 
 namespace flotilla::gateway {
 namespace {
@@ -25,13 +27,12 @@ class ProduceStreams::NodeStream : public std::enable_shared_from_this<NodeStrea
         nodes_(nodes),
         address_(std::move(address)),
         user_(caller.user),
-        credential_id_(caller.credential_id),
-        on_failover_(nodes.FailoverToken(address_), Failover{this}) {}
+        credential_id_(caller.credential_id) {}
   ~NodeStream() { Close(CancelledError()); }
 
   void Open(const client::Metadata& metadata) {
     connection_ = nodes_.Lease(address_);
-    stream_ = connection_->Open("/flotilla.v1.ProduceService/ProduceStream", metadata, std::make_shared<Events>(loop_, weak_from_this()));
+    stream_ = connection_->Open(PathOf<v1::ProduceStreamRequest>(), metadata, std::make_shared<Events>(loop_, weak_from_this()));
   }
   // A stream with replaced TLS keys stays in use while it has requests in flight, which a new stream could overtake.
   // A connection that has re-authenticated may have other roles.
@@ -47,6 +48,9 @@ class ProduceStreams::NodeStream : public std::enable_shared_from_this<NodeStrea
       loop_.Post([self = weak_from_this()] {
         if (const auto alive = self.lock()) alive->Flush();
       });
+    // A client retries what was lost, which only a producer id makes safe.
+    const bool idempotent = std::ranges::all_of(call.items, [](const ProduceItem& item) { return item.header.producer_id() != 0; });
+    if (!idempotent || is_idle()) stream_->set_mode(idempotent ? client::CallMode::kRepeatable : client::CallMode::kOnce);
     unsent_.push_back(&pending);
     co_await pending.done.Wait(stop, deadline);
     if (!pending.result.has_value()) Close(StreamClosed(address_, stop.stop_requested() ? "cancelled" : "a request timed out"));
@@ -59,11 +63,6 @@ class ProduceStreams::NodeStream : public std::enable_shared_from_this<NodeStrea
     Condition done;
     const ProduceCall& call;
     std::optional<ProduceOutcome> result;
-  };
-
-  struct Failover {
-    void operator()() const { self->Close(FailoverError(self->address_)); }
-    NodeStream* self;
   };
 
   // Passes events from gRPC's threads to the event loop.
@@ -134,6 +133,7 @@ class ProduceStreams::NodeStream : public std::enable_shared_from_this<NodeStrea
       pending->done.NotifyAll();
     }
     in_flight_.erase(found);
+    if (is_idle()) stream_->set_mode(client::CallMode::kIdle);
     last_response_at_ = loop_.Now();
     if (!idle_timer_) CloseIfIdle();
   }
@@ -178,7 +178,6 @@ class ProduceStreams::NodeStream : public std::enable_shared_from_this<NodeStrea
   std::map<int64_t, std::vector<Pending*>> in_flight_;  // by correlation id
   MonotonicTime last_response_at_;
   std::optional<Timer> idle_timer_;
-  std::stop_callback<Failover> on_failover_;
 };
 
 std::string ProduceStreams::Route(const std::string& topic, int32_t partition) const {

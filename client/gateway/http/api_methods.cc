@@ -44,10 +44,6 @@ bool IsServed(const ApiMethod& method) {
   return !method.client_streaming() && !method.server_streaming() && method.name() != "Authenticate" && method.name() != "LoginScram";
 }
 
-bool NeedsNoCredentials(const ApiMethod& method) {
-  return method.name() == "Login" || method.name() == "ListSignInProviders" || method.name() == "ExplainToken";
-}
-
 std::string ProtoJson(const google::protobuf::Message& message) {
   google::protobuf::util::JsonPrintOptions options;
   options.always_print_primitive_fields = true;

@@ -13,7 +13,6 @@ const std::vector<const ApiMethod*>& ApiMethods();
 
 // False for streaming methods, and for those with which a gateway authenticates its clients.
 bool IsServed(const ApiMethod& method);
-bool NeedsNoCredentials(const ApiMethod& method);
 
 // The JSON of the Connect protocol, with the fields that have their default value.
 std::string ProtoJson(const google::protobuf::Message& message);

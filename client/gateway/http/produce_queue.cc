@@ -7,6 +7,7 @@
 #include "client/gateway/http/record_limits.h"
 #include "client/gateway/http/record_support.h"
 #include "flotilla/v1/produce.pb.h"
+#include "proto/methods.h"
 
 namespace flotilla::gateway::web {
 namespace {
@@ -174,13 +175,12 @@ Task<void> ProduceQueue::Call(const std::string& address, const Batches& batches
   }
   CallOptions options;
   options.timeout = std::min(kProduceCallTimeout, deadline - services_.loop.Now());
-  options.idempotent = false;
   options.address = address;
   ++counters_.calls;
   counters_.batches += batches.size();
   v1::ProduceResponse response;
   RawRequest raw;
-  raw.method = "/flotilla.v1.ProduceService/Produce";
+  raw.method = PathOf<v1::ProduceRequest>();
   raw.pieces = encoder.FinishUnary(request);
   const Task<client::Result<Bytes>> call = services_.backend.CallRaw(caller_, raw, options);
   const client::Result<Bytes> bytes = co_await call;

@@ -125,6 +125,15 @@ Task<client::Error> SendResult(ResponseWriter& writer, client::Result<Response> 
   co_return client::Error();
 }
 
+client::Result<Response> StatusPage(const http::Pages& pages, const Request& request) {
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const Target target, ParseTarget(request.target));
+  const bool verbose = FindField(target.parameters, "verbose").has_value();
+  http::Page page = pages.Answer(request.method, request.target.substr(0, request.target.find('?')), verbose);
+  Response response{.status = page.status, .content_type = page.content_type, .headers = {}, .body = Bytes(std::move(page.body))};
+  if (!page.allow.empty()) response.headers.push_back({"Allow", page.allow});
+  return response;
+}
+
 Task<void> SendRouteError(ResponseWriter& writer, client::Error error, bool of_registry = false) {
   const Task<bool> send = writer.Send(of_registry ? RegistryErrorResponse(error) : ErrorResponse(error));
   co_await send;
@@ -226,6 +235,12 @@ Router::~Router() = default;
 Task<void> Router::Handle(const Request& request, ResponseWriter& writer, std::stop_token stop) {
   State& state = *state_;
   RouteWriter route_writer(writer, request, state.services.settings, state.counts);
+  if (const http::Pages* pages = state.services.settings.status_pages) {
+    const client::Result<Response> page = StatusPage(*pages, request);
+    const Task<bool> send = route_writer.Send(page.ok() ? *page : ErrorResponse(page.error()));
+    co_await send;
+    co_return;
+  }
   const client::Result<MatchedRoute> matched = state.Match(request);
   client::Error error = matched.error();
   if (matched.ok()) {

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "storage/base/clock.h"
+#include "deploy/service/pages.h"
 
 // Not `http`, which would hide flotilla::http, the metrics pages.
 namespace flotilla::gateway::web {
@@ -17,6 +18,9 @@ struct Settings {
   bool allow_anonymous = true;
   // False: the nodes cannot authenticate callers, so a request with credentials is refused.
   bool cluster_uses_tls = false;
+
+  // Not null: the listener serves /metrics, /healthz and /readyz to anybody, and nothing else. The pages outlive it.
+  const http::Pages* status_pages = nullptr;
 
   // Host names that a request may use, besides "localhost" and IP addresses.
   std::vector<std::string> hosts;

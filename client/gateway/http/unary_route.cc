@@ -133,11 +133,9 @@ Duration RequestedWait(const ProtoMessage& call) {
   return std::clamp(wait, std::chrono::milliseconds(0), kCallTimeoutMax);
 }
 
-client::Result<CallOptions> CallOptionsOf(const Request& request, const Settings& settings, const ApiMethod& method,
-                                          const ProtoMessage& call) {
+client::Result<CallOptions> CallOptionsOf(const Request& request, const Settings& settings, const ProtoMessage& call) {
   CallOptions options{.timeout = settings.request_timeout,
-                      .wait = RequestedWait(call),
-                      .idempotent = IsReadOnly(method, call) || IsIdempotent(method, call)};
+                      .wait = RequestedWait(call)};
   const std::optional<std::string_view> header = FindField(request.headers, "connect-timeout-ms");
   if (!header) return options;
   const std::string text(*header);
@@ -193,7 +191,7 @@ Task<client::Error> HandleUnaryCall(const Services& services, Context& context, 
   if (!error.ok()) co_return error;
   const bool read_only = IsReadOnly(method, *call);
   if (services.settings.read_only && !read_only) co_return ReadOnly(method.name());
-  const client::Result<CallOptions> parsed_options = CallOptionsOf(request, services.settings, method, *call);
+  const client::Result<CallOptions> parsed_options = CallOptionsOf(request, services.settings, *call);
   if (!parsed_options.ok()) co_return parsed_options.error();
   Caller& caller = context.caller;
   const ProtoMessage& parsed = *call;
@@ -201,6 +199,7 @@ Task<client::Error> HandleUnaryCall(const Services& services, Context& context, 
   if (!refusal.ok()) co_return refusal;
   RawRequest raw;
   raw.method = PathOf(method);
+  raw.idempotent = read_only || IsIdempotent(method, *call);
   raw.pieces.push_back(json ? Bytes(call->SerializeAsString()) : request.body);
   call.reset();
 

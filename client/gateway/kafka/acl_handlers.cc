@@ -57,7 +57,6 @@ template <typename Request, typename Response>
 Task<client::Error> ChangeGrants(Context& context, const std::string& subject, const GrantsByIndex& grants) {
   Request request;
   request.set_subject(subject);
-  request.set_request_id(client::NewRequestId());
   for (const auto& entry : grants) *request.add_grants() = entry.second;
   Response response;
   co_return co_await context.Call(request, response);

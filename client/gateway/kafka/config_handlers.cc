@@ -199,7 +199,6 @@ Task<client::Error> EditTopicConfigs(Context& context, std::string name, const s
     for (const std::string& setting : change->unset) call.add_unset_names(setting);
     call.set_expected_version(read->version);
     call.set_validate_only(validate_only);
-    call.set_request_id(client::NewRequestId());
     v1::UpdateConfigResponse result;
     const client::Error error = co_await context.Call(call, result);
     if (error.ok() && !validate_only) context.metadata().Invalidate(name, result.metadata_version());

@@ -122,14 +122,12 @@ Task<client::Error> ChangeCredentials(Context& context, const std::string& user,
   if (std::ranges::count(visible.users(), user, &v1::User::name) == 0) {
     v1::CreateUserRequest create;
     create.set_user(user);
-    create.set_request_id(client::NewRequestId());
     *create.mutable_scram_credentials() = update.scram_credentials();
     v1::CreateUserResponse created;
     const client::Error error = co_await context.Call(create, created);
     if (error.reason() != "USER_EXISTS") co_return error;
   }
   update.set_user(user);
-  update.set_request_id(client::NewRequestId());
   v1::UpdateUserResponse updated;
   co_return co_await context.Call(update, updated);
 }

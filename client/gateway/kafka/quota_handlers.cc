@@ -108,7 +108,6 @@ Task<wire::AlterClientQuotasResponse> HandleAlterClientQuotas(Context& context, 
       SetItemError(result, wire::ErrorCode::kInvalidRequest, call.status().message());
       continue;
     }
-    call->set_request_id(client::NewRequestId());
     v1::SetQuotaResponse set;
     const Task<client::Error> change = request.validate_only ? ValidateSetQuota(context, *call) : context.Call(*call, set);
     const client::Error error = co_await change;

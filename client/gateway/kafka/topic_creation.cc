@@ -36,7 +36,6 @@ v1::CreateTopicRequest ToCreateTopicCall(const NewTopic& topic, const Settings& 
   (*call.mutable_config())["key_placement"] = "free";
   (*call.mutable_config())["transactions"] = "true";
   call.set_validate_only(topic.validate_only);
-  call.set_request_id(client::NewRequestId());
   return call;
 }
 

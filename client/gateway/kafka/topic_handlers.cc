@@ -145,7 +145,6 @@ Task<wire::DeleteTopicsResponseTopic> DeleteOneTopic(Context& context, const wir
   call.mutable_topic()->set_name(item.name.value_or(""));
   if (by_id) call.mutable_topic()->set_topic_id(FromKafkaUuid(item.topic_id));
   call.set_now(context.settings().delete_topics_immediately);
-  call.set_request_id(client::NewRequestId());
   v1::DeleteTopicResponse result;
   client::Error error = co_await context.Call(call, result);
   if (!by_id && error.code() == client::ErrorCode::kPermissionDenied) {
@@ -195,7 +194,6 @@ Task<wire::CreatePartitionsResponseResult> GrowOneTopic(Context& context, const 
   call.mutable_topic()->set_name(item.name);
   call.set_partition_count(item.count);
   call.set_validate_only(request.validate_only);
-  call.set_request_id(client::NewRequestId());
   v1::AddPartitionsResponse result;
   client::Error error = co_await context.Call(call, result);
   error = ProtectOffsetsTopic(item.name, error);

@@ -96,7 +96,6 @@ Task<client::Error> EnableTransactions(Context& context, const std::string& name
   *call.mutable_resource()->mutable_topic() = topic.topic().topic();
   (*call.mutable_set_values())["transactions"] = "true";
   call.set_expected_version(topic.topic().config_version());
-  call.set_request_id(client::NewRequestId());
   v1::UpdateConfigResponse result;
   const client::Error error = co_await context.Call(call, result);
   if (error.ok()) context.metadata().Invalidate(name, result.metadata_version());

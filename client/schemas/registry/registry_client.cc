@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "storage/base/text.h"
-#include "storage/oidc/curl_http.h"
+#include "storage/http/http_client.h"
 
 namespace flotilla::schemas {
 namespace {
@@ -15,19 +15,19 @@ std::string WithoutUser(std::string url) {
   return at == std::string::npos || at < start ? url : url.erase(start, at + 1 - start);
 }
 
-client::Result<std::string> CallRemote(const RemoteRegistry& registry, const oidc::Http& http, const ApiRequest& request) {
+client::Result<std::string> CallRemote(const RemoteRegistry& registry, const http_client::Sender& http, const ApiRequest& request) {
   std::string url = registry.url.substr(0, registry.url.find_last_not_of('/') + 1);
   // libcurl would resolve a segment of dots.
   for (const std::string& segment : request.path) url += "/" + PercentEncoded(segment, segment.starts_with('.') ? "-_~" : "-._~");
   char separator = '?';
   for (const auto& [name, value] : request.parameters) url += std::exchange(separator, '&') + name + "=" + PercentEncoded(value);
-  Result<oidc::HttpResponse> response = http({.url = url,
-                                              .ca_certificates = registry.ca_certificates,
-                                              .method = request.method,
-                                              .json = request.body,
-                                              .authorization = registry.authorization,
-                                              .response_bytes_max = 2 * kResponseBytesMax,
-                                              .timeout = registry.timeout});
+  http_client::Request sent{.url = url, .method = request.method, .ca_certificates = registry.ca_certificates, .response_bytes_max = 2 * kResponseBytesMax, .timeout = registry.timeout};
+  if (!request.body.empty()) {
+    sent.headers.emplace_back("Content-Type: application/json");
+    sent.body = request.body;
+  }
+  if (!registry.authorization.empty()) sent.headers.push_back("Authorization: " + registry.authorization);
+  Result<http_client::Response> response = http(sent);
   if (!response.ok()) {
     return client::Error(
         client::ErrorCode::kUnavailable, "REGISTRY_UNREACHABLE", client::Retry::kIfIdempotent,
@@ -85,7 +85,7 @@ client::Error RemoteRegistry::Check() const {
 }
 
 Endpoint EndpointOf(RemoteRegistry registry, std::function<bool()> cancelled) {
-  return std::bind_front(CallRemote, std::move(registry), oidc::CurlHttp(std::move(cancelled)));
+  return std::bind_front(CallRemote, std::move(registry), http_client::NewSender(std::move(cancelled)));
 }
 
 Endpoint EndpointOf(const Registry& registry) {

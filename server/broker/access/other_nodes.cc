@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "flotilla/v1/cluster.pb.h"
+#include "proto/methods.h"
 
 namespace flotilla::broker {
 namespace {
@@ -43,7 +44,7 @@ void RespondWhenSpread(const MemberContext& member, PendingCall call, LogIndex v
   v1::GetMetadataRequest has_it;
   has_it.set_nodes_only(true);
   has_it.set_min_version(static_cast<int64_t>(version.value()));
-  CallOtherNodes(member, "/flotilla.v1.ClusterService/GetMetadata", has_it,
+  CallOtherNodes(member, PathOf<v1::GetMetadataRequest>(), has_it,
                  [call, version, response](const auto&) { call.RespondBytes(response, version); });
 }
 

@@ -14,11 +14,11 @@
 #include "server/metadata/move_plan.h"
 #include "server/metadata/transactional_topics.h"
 #include "server/security/permission.h"
+#include "proto/methods.h"
 
 namespace flotilla::broker {
 namespace {
 
-constexpr std::string_view kGetHealth = "/flotilla.v1.ClusterService/GetHealth";
 
 // What keeps replicas on nodes that are being decommissioned. Sizes do not matter for that.
 std::vector<std::string> Obstacles(const metadata::Image& image) {
@@ -63,7 +63,7 @@ void ClusterCalls::GetHealth(PendingCall call, const v1::GetHealthRequest& /*req
     return HealthHere(call, controller.node == member_.self);
   }
   member_.board.CallNode(
-      *node, {.method = kGetHealth, .principal = caller->principal, .timeout = limits::kDescribeTimeout, .grace = limits::kDescribeTimeout},
+      *node, {.method = PathOf<v1::GetHealthRequest>(), .principal = caller->principal, .timeout = limits::kDescribeTimeout, .grace = limits::kDescribeTimeout},
       [this, call](const NodeResponse& response) {
         const Result<v1::GetHealthResponse> health = Decoded<v1::GetHealthResponse>(response.bytes);
         health.ok() ? call.RespondWith(*health) : HealthHere(call, false);
@@ -92,7 +92,7 @@ void ClusterCalls::ListOldTransactions(PendingCall call, const std::shared_ptr<H
   request.set_page_size(kOldTransactionsMax);
   // A forwarded GetHealth has kDescribeTimeout in all.
   const Caller self{.principal = "", .address = "", .deadline = member_.time.clock().Now() + limits::kDescribeTimeout / 2};
-  member_.board.Begin(0, "/flotilla.v1.TransactionService/ListTransactions", request.SerializeAsString(), self,
+  member_.board.Begin(0, PathOf<v1::ListTransactionsRequest>(), request.SerializeAsString(), self,
                       [this, call, inputs](const Result<std::string>& bytes) {
                         // A coordinator without a leader is reported as a leaderless partition.
                         const Result<v1::ListTransactionsResponse> listed = Decoded<v1::ListTransactionsResponse>(bytes);

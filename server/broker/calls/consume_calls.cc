@@ -7,13 +7,9 @@
 #include "server/broker/messages/describe.h"
 #include "server/errors/error_codec.h"
 #include "storage/base/text.h"
+#include "proto/methods.h"
 
 namespace flotilla::broker {
-namespace {
-
-constexpr std::string_view kGrantCredit = "/flotilla.v1.ConsumeService/GrantCredit";
-
-}  // namespace
 
 std::string SubscriptionId(NodeId node, uint64_t boot, uint64_t number) {
   return std::to_string(node.value()) + "-" + std::to_string(boot) + "-" + std::to_string(number);
@@ -133,7 +129,7 @@ Reply<v1::GrantCreditResponse> ConsumeCalls::GrantCredit(PendingCall call, const
   if (there == nullptr || call.forwarded()) return gone;
   member_.board.CallNode(
       *there,
-      {.method = kGrantCredit, .request = request.SerializeAsString(), .principal = call.principal(), .timeout = limits::kPeerCallTimeout},
+      {.method = PathOf<v1::GrantCreditRequest>(), .request = request.SerializeAsString(), .principal = call.principal(), .timeout = limits::kPeerCallTimeout},
       [call, gone](const NodeResponse& response) {
         if (!response.bytes.ok()) return call.Fail(response.replaced ? gone : response.bytes.status());
         call.RespondBytes(*response.bytes);

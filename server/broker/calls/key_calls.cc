@@ -16,12 +16,11 @@
 #include "server/metadata/transactional_topics.h"
 #include "server/partition/scan_prefetch.h"
 #include "storage/base/text.h"
+#include "proto/methods.h"
 
 namespace flotilla::broker {
 namespace {
 
-constexpr std::string_view kLookup = "/flotilla.v1.ConsumeService/Lookup";
-constexpr std::string_view kScan = "/flotilla.v1.ConsumeService/Scan";
 
 constexpr size_t kLookupBytesMax = limits::kMiB;  // of keys
 constexpr int32_t kScanPageMax = 10'000;
@@ -286,7 +285,7 @@ void KeyCalls::AskThere(uint64_t token, const metadata::Node& node) {
   const Call& call = calls_.at(part.call);
   // The first timeout is short, in case the leader is frozen. Repeating it could starve: each attempt waits for newer transactions.
   const Duration left = std::max<Duration>(member_.time.Until(call.deadline), member_.time.tick());
-  NodeCall forwarded{.method = call.lookup ? kLookup : kScan,
+  NodeCall forwarded{.method = call.lookup ? PathOf<v1::LookupRequest>() : PathOf<v1::ScanRequest>(),
                      .principal = call.caller.principal,
                      .client_address = call.caller.address,
                      .timeout = part.held_back ? left : std::min(left, limits::kRepeatAfter)};

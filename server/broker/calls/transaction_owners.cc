@@ -9,11 +9,11 @@
 
 #include "flotilla/v1/transaction.pb.h"
 #include "server/broker/limits.h"
+#include "proto/methods.h"
 
 namespace flotilla::broker {
 namespace {
 
-constexpr std::string_view kGetTransactionMethod = "/flotilla.v1.TransactionService/GetTransaction";
 
 struct OwnerLookups {
   std::map<int64_t, std::vector<v1::OpenTransaction*>> by_id;
@@ -58,7 +58,7 @@ void AddTransactionOwners(const MemberContext& member, const Caller& caller, con
   for (const auto& entry : lookups->by_id) {
     v1::GetTransactionRequest request;
     request.set_transaction_id(entry.first);
-    member.board.Begin(0, kGetTransactionMethod, request.SerializeAsString(), behalf,
+    member.board.Begin(0, PathOf<v1::GetTransactionRequest>(), request.SerializeAsString(), behalf,
                        [lookups, id = entry.first](const Result<std::string>& bytes) {
                          lookups->OnResponse(id, Decoded<v1::GetTransactionResponse>(bytes));
                        });

@@ -7,11 +7,11 @@
 #include <string>
 
 #include "flotilla/v1/cluster.pb.h"
+#include "proto/methods.h"
 
 namespace flotilla::broker {
 namespace {
 
-constexpr std::string_view kGetServerInfo = "/flotilla.v1.ClusterService/GetServerInfo";
 
 // Clocks within this distance count as agreeing.
 constexpr int64_t kToleranceMillis = 1000;
@@ -117,7 +117,7 @@ void ClockWatch::Tick() {
 }
 
 void ClockWatch::Ask(const metadata::Node& node) {
-  member_.board.CallNode(node, {.method = kGetServerInfo, .timeout = kAnswerMax},
+  member_.board.CallNode(node, {.method = PathOf<v1::GetServerInfoRequest>(), .timeout = kAnswerMax},
                          [this, id = node.id, asked = clock_.Now()](const NodeResponse& response) {
                            const Duration took = clock_.Now() - asked;
                            const Result<v1::GetServerInfoResponse> info = Decoded<v1::GetServerInfoResponse>(response.bytes);

@@ -312,6 +312,9 @@ void Dispatcher::OnReplicaClosing(GroupId group) {
 }
 
 void Dispatcher::Tick() {
+  if (std::exchange(leaders_seen_, around_.leaders.sequence()) != around_.leaders.sequence()) {
+    look_at_ = std::min(look_at_, around_.time.now() + limits::kDeposedLeaderTicks);
+  }
   if (around_.time.now() < look_at_) return;
   look_at_ = around_.time.now() + kLookTicks;
   std::vector<uint64_t> late;
@@ -324,9 +327,7 @@ void Dispatcher::Tick() {
 }
 
 bool Dispatcher::LedElsewhere(const Row& row) const {
-  if (row.remote.value() == 0 || !row.repeatable) return false;
-  const Leader leader = around_.leaders.Of(row.group);
-  return leader.node.value() != 0 && leader.node != row.remote && row.epoch < leader.epoch;
+  return row.remote.value() != 0 && row.repeatable && around_.leaders.IsDeposed(row.group, {.node = row.remote, .epoch = row.epoch});
 }
 
 void Dispatcher::LearnFrom(GroupId group, const Status& status, const Leader& hint, NodeId from) {

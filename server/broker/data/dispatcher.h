@@ -115,8 +115,8 @@ class Dispatcher final : public ReplicaListener,
   void set_transaction_coordinators(TransactionCoordinators& coordinators) { transaction_coordinators_ = &coordinators; }
   // Null until it is set.
   TransactionCoordinators* transaction_coordinators() const { return transaction_coordinators_; }
-  StageTimes& stage_times() { return stage_times_; }
-  const StageTimes& stage_times() const { return stage_times_; }
+  StageTimesOf<DurationHistogram>& stage_times() { return stage_times_; }
+  StageTimes ReadStageTimes() const { return {stage_times_.queue.Read(), stage_times_.replicate.Read(), stage_times_.forward.Read()}; }
 
   // ReplicaListener
   void OnReplicaOpened(GroupId /*group*/, partition::Partition& /*partition*/) override {}
@@ -174,8 +174,9 @@ class Dispatcher final : public ReplicaListener,
   std::deque<std::pair<uint64_t, AttemptAnswer>> answers_;
   bool flush_posted_ = false;
   raft::Tick look_at_ = 0;
+  uint64_t leaders_seen_ = 0;
   DispatchCounters counters_;
-  StageTimes stage_times_;
+  StageTimesOf<DurationHistogram> stage_times_;
 };
 
 }  // namespace flotilla::broker

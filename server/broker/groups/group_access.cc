@@ -4,6 +4,7 @@
 
 #include "flotilla/v1/group.pb.h"
 #include "server/security/permission.h"
+#include "proto/methods.h"
 
 namespace flotilla::broker {
 
@@ -13,7 +14,7 @@ Status AuthorizeSubscription(const MemberContext& member, const std::string& pri
   v1::JoinGroupRequest join;
   join.set_group(group);
   join.mutable_topics()->Assign(topics.begin(), topics.end());
-  return member.authorizer.CheckCall(principal, "/flotilla.v1.GroupService/JoinGroup", join);
+  return member.authorizer.CheckCall(principal, PathOf<v1::JoinGroupRequest>(), join);
 }
 
 Status AuthorizeHeartbeat(const MemberContext& member, const std::string& principal, const groups::Group& group,

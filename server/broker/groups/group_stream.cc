@@ -10,13 +10,11 @@
 #include "server/broker/messages/describe.h"
 #include "server/errors/error_codec.h"
 #include "server/errors/refusal.h"
+#include "proto/methods.h"
 
 namespace flotilla::broker {
 namespace {
 
-constexpr std::string_view kJoin = "/flotilla.v1.GroupService/JoinGroup";
-constexpr std::string_view kCommit = "/flotilla.v1.GroupService/CommitOffsets";
-constexpr std::string_view kLeave = "/flotilla.v1.GroupService/LeaveGroup";
 // On top of the call's own wait.
 constexpr Duration kCallTimeout = std::chrono::seconds(10);
 constexpr Duration kRetryAfter = std::chrono::milliseconds(200);
@@ -66,11 +64,11 @@ GroupStream::~GroupStream() {
   if (on_gone_) on_gone_();
 }
 
-void GroupStream::Call(std::string_view method, const google::protobuf::MessageLite& request, Duration wait, Answered answered) {
+void GroupStream::Call(const google::protobuf::Message& request, Duration wait, Answered answered) {
   Caller caller = caller_;
   caller.deadline = around_.time.clock().Now() + wait + kCallTimeout;
   caller.require_leader = false;
-  around_.board.Begin(0, method, request.SerializeAsString(), caller,
+  around_.board.Begin(0, PathOf(*ApiMethodOf(request)), request.SerializeAsString(), caller,
                       [self = self_, answered = std::move(answered)](const Result<std::string>& answer) {
                         if (*self != nullptr && !(*self)->ended_) answered(answer);
                       });
@@ -97,7 +95,7 @@ void GroupStream::Join() {
     row.set_epoch(held.row.epoch());
   }
   joining_ = true;
-  Call(kJoin, request, wait, [this, number = ++join_](const Result<std::string>& answer) {
+  Call(request, wait, [this, number = ++join_](const Result<std::string>& answer) {
     if (number == join_) OnJoined(answer);
   });
 }
@@ -345,7 +343,7 @@ void GroupStream::NextCommit() {
   request.set_member(start_.member());
   for (const v1::GroupOffset& position : commits_.front().offsets) *request.add_offsets() = position;
   committing_ = true;
-  Call(kCommit, request, {}, [this](const Result<std::string>& answer) { OnCommitted(answer); });
+  Call(request, {}, [this](const Result<std::string>& answer) { OnCommitted(answer); });
 }
 
 void GroupStream::Answer(v1::ConsumeCommitted committed) {
@@ -400,7 +398,7 @@ void GroupStream::Leave() {
   v1::LeaveGroupRequest request;
   request.set_group(start_.group());
   request.set_member(start_.member());
-  Call(kLeave, request, {}, [this](const Result<std::string>& answer) {
+  Call(request, {}, [this](const Result<std::string>& answer) {
     if (answer.ok() || EndsStream(answer.status())) return End(answer.ok() ? Status() : answer.status());
     leaving_ = Leaving::kLeaves;
     commit_at_ = around_.time.In(kRetryAfter);

@@ -61,7 +61,7 @@ class GroupStream final : public ConsumeStream, private SubscribeSink {
   using Answered = std::function<void(const Result<std::string>&)>;
 
   // Makes a call as the client. `answered` is called only while the stream is open.
-  void Call(std::string_view method, const google::protobuf::MessageLite& request, Duration wait, Answered answered);
+  void Call(const google::protobuf::Message& request, Duration wait, Answered answered);
 
   // --- assignment
   void Join();

@@ -3,6 +3,7 @@
 #include <google/protobuf/io/coded_stream.h>
 
 #include "flotilla/v1/group.pb.h"
+#include "storage/base/varint.h"
 
 namespace flotilla::broker {
 namespace {
@@ -11,12 +12,6 @@ using google::protobuf::io::CodedInputStream;
 using google::protobuf::io::CodedOutputStream;
 
 constexpr char kRecordsTag = 2 << 3 | 2;  // of PollResponse.records
-
-void AppendVarint(uint32_t value, std::string* out) {
-  uint8_t buffer[5];
-  const uint8_t* end = CodedOutputStream::WriteVarint32ToArray(value, buffer);
-  out->append(reinterpret_cast<const char*>(buffer), static_cast<size_t>(end - buffer));
-}
 
 }  // namespace
 
@@ -45,7 +40,7 @@ bool PolledRecords::Take(const RecordSource& source, const partition::FetchedBat
       return false;
     }
     bytes_.push_back(kRecordsTag);
-    AppendVarint(static_cast<uint32_t>(bytes), &bytes_);
+    AppendVarint(bytes, &bytes_);
     bytes_.append(record).append(behind);
     bytes_left_ -= bytes + kFrame;
     --records_left_;

@@ -9,6 +9,7 @@
 #include "server/broker/routing/retry.h"
 #include "server/coordinator/locks/checks.h"
 #include "server/coordinator/locks/keys.h"
+#include "proto/methods.h"
 
 namespace flotilla::broker {
 namespace {
@@ -130,9 +131,9 @@ void LockCalls::ListRoots(const ListRootsCall& call) {
 std::unique_ptr<ByteStream> LockCalls::OpenStream(std::string_view method, const std::string& request, const Caller& caller,
                                                   ByteSink& sink) {
   std::unique_ptr<LockStream> stream;
-  if (method == "/flotilla.v1.CoordinationService/Watch") stream = watches_.NewWatch(sink);
-  if (method == "/flotilla.v1.CoordinationService/ObserveLeader") stream = NewLeaderStream(streams_, sink);
-  if (method == "/flotilla.v1.CoordinationService/KeepAliveStream") stream = NewKeepAliveStream(streams_, sink, caller.principal);
+  if (method == PathOf<v1::WatchRequest>()) stream = watches_.NewWatch(sink);
+  if (method == PathOf<v1::ObserveLeaderRequest>()) stream = NewLeaderStream(streams_, sink);
+  if (method == PathOf<v1::KeepAliveStreamRequest>()) stream = NewKeepAliveStream(streams_, sink, caller.principal);
   if (stream == nullptr) {
     sink.OnEnd(Refuse(Refusal::kUnsupported, "this broker has no stream " + Quoted(method)));
     return nullptr;

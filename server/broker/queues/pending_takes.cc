@@ -9,6 +9,7 @@
 #include "server/broker/queues/queue_notices.h"
 #include "server/broker/queues/taken_jobs.h"
 #include "server/coordinator/queues/settings.h"
+#include "proto/methods.h"
 
 namespace flotilla::broker {
 namespace {
@@ -120,7 +121,7 @@ void PendingTakes::Reauthorize() {
     v1::TakeRequest request;
     request.set_queue(name_);
     request.mutable_topics()->Assign(texts.begin(), texts.end());
-    const Status allowed = member_.authorizer.CheckCall(caller->principal, "/flotilla.v1.QueueService/Take", request);
+    const Status allowed = member_.authorizer.CheckCall(caller->principal, PathOf<v1::TakeRequest>(), request);
     if (allowed.ok()) continue;
     Remove(call);
     member_.executor.Post([call, allowed] { call.Fail(allowed); });

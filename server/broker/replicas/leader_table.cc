@@ -41,6 +41,11 @@ Leader LeaderTable::Of(GroupId group) const {
   return found == leaders_.end() ? Leader{} : found->second.leader;
 }
 
+bool LeaderTable::IsDeposed(GroupId group, const Leader& leader) const {
+  const Leader known = Of(group);
+  return known.node.value() != 0 && known.node != leader.node && leader.epoch < known.epoch;
+}
+
 void LeaderTable::Set(GroupId group, const Leader& leader) {
   Known& known = leaders_[group];
   by_sequence_.erase(known.sequence);

@@ -48,6 +48,8 @@ class LeaderTable {
   // The group is gone.
   void Forget(GroupId group);
   Leader Of(GroupId group) const;
+  // Another node is known to lead in a later term.
+  bool IsDeposed(GroupId group, const Leader& leader) const;
 
   // Changes are counted, so that what one knows can be told to others once.
   uint64_t sequence() const { return sequence_; }

@@ -189,7 +189,7 @@ void CallBoard::Step(uint64_t id) {
                           .With("leader_epoch", leader.epoch.value()));
   }
   if (leader.node.value() == 0) return Refused(id, Status(Reason::kNoLeader, "no leader at the moment"));
-  PassOn(id, leader);
+  PassOn(id, *group, leader);
 }
 
 void CallBoard::AwaitConfirmation(uint64_t id) {
@@ -225,7 +225,7 @@ void CallBoard::Serve(uint64_t id) {
   allowed.ok() ? method.serve(id, request) : Refused(id, allowed);
 }
 
-void CallBoard::PassOn(uint64_t id, const Leader& leader) {
+void CallBoard::PassOn(uint64_t id, GroupId group, const Leader& leader) {
   Call& call = calls_.at(id);
   const metadata::Node* node = around_.metadata.image()->FindNode(leader.node);
   if (node == nullptr) return Refused(id, Status(Reason::kNoLeader, "the leader is not known to this node yet"));
@@ -239,18 +239,22 @@ void CallBoard::PassOn(uint64_t id, const Leader& leader) {
   Duration left = std::max<Duration>(around_.time.Until(call.deadline), around_.time.tick());
   // A leader that is frozen answers nobody, and another may have taken its place: what does no harm twice is asked for again.
   if (call.resends()) left = std::min(left, limits::kRepeatAfter);
+  if (call.retried || call.resends()) call.at_leader = Call::AtLeader{.group = group, .leader = leader};
   CallNode(*node,
            {.method = call.method->name,
             .request = call.request->bytes,
             .principal = call.caller.principal,
             .client_address = call.caller.address,
             .timeout = left,
-            .retried = call.retried || call.resends()},
-           [this, id](NodeResponse response) { OnPassedOn(id, std::move(response)); });
+            .retried = call.at_leader.has_value()},
+           [this, id, attempt = call.attempt](NodeResponse response) { OnPassedOn(id, attempt, std::move(response)); });
 }
 
-void CallBoard::OnPassedOn(uint64_t id, NodeResponse response) {
-  if (!calls_.contains(id)) return;
+void CallBoard::OnPassedOn(uint64_t id, uint64_t attempt, NodeResponse response) {
+  const auto call = calls_.find(id);
+  if (call == calls_.end() || call->second.attempt != attempt) return;
+  ++call->second.attempt;
+  call->second.at_leader.reset();
   if (!response.bytes.ok()) return Refused(id, response.bytes.status());
   Complete(id, *std::move(response.bytes), response.metadata_version);
 }
@@ -365,14 +369,20 @@ void CallBoard::FinishReady(const std::vector<uint64_t>& ready) {
 void CallBoard::Tick() {
   std::vector<uint64_t> ready;
   std::vector<uint64_t> late;
-  for (const auto& [id, call] : calls_) {
+  std::vector<std::pair<uint64_t, uint64_t>> deposed;
+  for (auto& [id, call] : calls_) {
     if (call.version_by <= around_.time.now()) {
       ready.push_back(id);
     } else if (call.deadline <= around_.time.now() && call.wait == 0) {
       late.push_back(id);
+    } else if (call.at_leader && around_.leaders.IsDeposed(call.at_leader->group, call.at_leader->leader)) {
+      if (++call.at_leader->deposed_ticks > limits::kDeposedLeaderTicks) deposed.emplace_back(id, call.attempt);
     }
   }
   FinishReady(ready);
+  for (const auto& [id, attempt] : deposed) {
+    OnPassedOn(id, attempt, {.bytes = Status(Reason::kOutcomeUnknown, "another node became the leader before the call was answered")});
+  }
   for (const uint64_t id : late) {
     if (!calls_.contains(id)) continue;
     Finish(id,

@@ -11,6 +11,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <unordered_map>
@@ -80,7 +81,7 @@ struct NodeResponse {
 
 class PendingCall;
 
-class CallBoard final : private LeaderWaitSink, public LeaderListener {
+class CallBoard final : private LeaderWaitSink {
  public:
   struct Surroundings {
     NodeId self;
@@ -133,7 +134,6 @@ class CallBoard final : private LeaderWaitSink, public LeaderListener {
   void Confirm();
   void OnMetadata();
   void Tick();
-  void OnLeader(GroupId /*group*/, const Leader& /*leader*/) override {}
   size_t size() const { return calls_.size(); }
   size_t syncs() const { return syncs_.size(); }
 
@@ -160,6 +160,14 @@ class CallBoard final : private LeaderWaitSink, public LeaderListener {
     Status unsure = {};      // why it could not be
     bool maybe_applied = false;
     uint64_t wait = 0;
+    // While a repeatable call waits at another node.
+    struct AtLeader {
+      GroupId group;
+      Leader leader;
+      uint64_t deposed_ticks = 0;
+    };
+    std::optional<AtLeader> at_leader;
+    uint64_t attempt = 0;
     // An answer that waits for the image.
     std::string response;
     LogIndex version;
@@ -182,8 +190,8 @@ class CallBoard final : private LeaderWaitSink, public LeaderListener {
   void AwaitConfirmation(uint64_t id);
   void Serve(uint64_t id);
   void LookAgain(uint64_t id);
-  void PassOn(uint64_t id, const Leader& leader);
-  void OnPassedOn(uint64_t id, NodeResponse response);
+  void PassOn(uint64_t id, GroupId group, const Leader& leader);
+  void OnPassedOn(uint64_t id, uint64_t attempt, NodeResponse response);
   void Refused(uint64_t id, const Status& status);
   void Complete(uint64_t id, std::string response, LogIndex version);
   // The call is there.

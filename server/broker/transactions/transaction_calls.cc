@@ -14,6 +14,7 @@
 #include "server/errors/error_codec.h"
 #include "server/feature_levels.h"
 #include "server/metadata/config_schema.h"
+#include "proto/methods.h"
 
 namespace flotilla::broker {
 namespace {
@@ -124,7 +125,7 @@ void TransactionCalls::InitWith(const InitTransactionsCall& call, uint64_t unuse
   transactions::TransactionTable& table = coordinator.transactions();
   if (unused_producer_id == 0 && table.NeedsProducerId(request.transactional_id())) {
     const Caller node{.principal = "", .address = "", .deadline = call.caller()->deadline};
-    return member_.board.Begin(0, "/flotilla.v1.ProduceService/InitProducer", "", node,
+    return member_.board.Begin(0, PathOf<v1::InitProducerRequest>(), "", node,
                                std::bind_front(&TransactionCalls::OnProducerId, this, call));
   }
   v1::InitTransactionsRequest resolved = request;

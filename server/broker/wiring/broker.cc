@@ -13,13 +13,11 @@
 #include "server/metadata/records.h"
 #include "server/metadata/recovery.h"
 #include "server/security/gate.h"
+#include "proto/methods.h"
 
 namespace flotilla::broker {
 namespace {
 
-constexpr std::string_view kInitCluster = "/flotilla.v1.ClusterService/InitCluster";
-constexpr std::string_view kGetServerInfo = "/flotilla.v1.ClusterService/GetServerInfo";
-constexpr std::string_view kGetHealth = "/flotilla.v1.ClusterService/GetHealth";
 constexpr std::string_view kBootstrap = "/flotilla.internal.v1.MembershipService/Bootstrap";
 constexpr std::string_view kPublicPackage = "/flotilla.v1.";
 constexpr std::string_view kPeerPackage = "/flotilla.internal.v1.";
@@ -271,15 +269,15 @@ uint64_t Broker::Call(std::string_view method, const std::string& request, const
 }
 
 bool Broker::ServeAlone(uint64_t ticket, std::string_view method, const std::string& request, const CallDone& done) {
-  if (method == kGetServerInfo) {
+  if (method == PathOf<v1::GetServerInfoRequest>()) {
     done(ServerInfo().SerializeAsString());
     return true;
   }
-  if (method == kGetHealth && (member_ == nullptr || !member_->image().cluster)) {
+  if (method == PathOf<v1::GetHealthRequest>() && (member_ == nullptr || !member_->image().cluster)) {
     done(HealthAlone().SerializeAsString());
     return true;
   }
-  if (method != kInitCluster) return false;
+  if (method != PathOf<v1::InitClusterRequest>()) return false;
   v1::InitClusterRequest init;
   if (!init.ParseFromString(request)) {
     done(Status(Reason::kCorruptMessage, "the request of InitCluster does not decode"));
@@ -356,6 +354,7 @@ v1::GetServerInfoResponse Broker::ServerInfo() const {
   if (member_ != nullptr) {
     info.set_metadata_version(static_cast<int64_t>(member_->image().version.value()));
     info.set_feature_level(static_cast<int32_t>(member_->image().feature_level()));
+    info.set_isolated(member_->isolated());
   }
   v1::ServerLimits& out = *info.mutable_limits();
   out.set_request_bytes_max(static_cast<int32_t>(flotilla::limits::kEntryPayloadBytesMax));

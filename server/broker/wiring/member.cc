@@ -627,7 +627,7 @@ MemberCounters Member::counters() const {
                           .disk_refusals = disk_space_gate_.refusals(),
                           .logs = log_watch_.figures(),
                           .forecasts = forecasts_,
-                          .stages = dispatcher_.stage_times(),
+                          .stages = dispatcher_.ReadStageTimes(),
                           .group_lags = group_calls_.lags(),
                           .queues = queue_calls_.metrics(),
                           .locks = lock_calls_.counters(),

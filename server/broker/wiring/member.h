@@ -119,6 +119,7 @@ class Member final : private metadata::MetadataListener, private LeaderListener,
   NodeId controller() const { return leaders_.Of(metadata::kMetadataGroup).node; }
   CallBoard& board() { return board_; }
   Decisions& decisions() { return decisions_; }
+  bool isolated() const { return image().nodes.size() > 1 && !host_.HearsPeers(); }
   bool leads_metadata() const { return controller_.leading(); }
   const raft::RaftCore* Replica(GroupId group) const { return host_.Find(group); }
   const partition::Partition* PartitionOf(GroupId group) const { return replicas_.Find(group); }

@@ -1,10 +1,8 @@
 // What the clients' port counts: plain numbers that many threads add to and whoever asks reads, without a lock.
 #pragma once
 
-#include <algorithm>
 #include <array>
 #include <atomic>
-#include <bit>
 #include <cstddef>
 #include <cstdint>
 #include <map>
@@ -12,14 +10,12 @@
 #include <vector>
 
 #include "server/rpc/listener.h"
-#include "storage/base/clock.h"
+#include "storage/base/duration_histogram.h"
 
 namespace flotilla::rpc::client {
 
 // google.rpc.Code: 0 to 16.
 inline constexpr size_t kCodes = 17;
-// Bucket i counts what took less than 2^i microseconds and not less than half of it; the last one all that took longer.
-inline constexpr size_t kLatencyBuckets = 28;
 
 // Why the edge itself refused, without asking the broker.
 enum class Rejection : uint8_t {
@@ -46,8 +42,7 @@ struct ClientCounters {
     uint64_t bytes_in = 0;
     uint64_t bytes_out = 0;
     // Of unary calls and of requests of a ProduceStream: from when it was received until the answer is handed to the transport.
-    std::array<uint64_t, kLatencyBuckets> latency{};
-    uint64_t latency_micros_sum = 0;
+    DurationCounts latency = {};
   };
   std::vector<Method> methods;
   std::map<std::string, uint64_t> rejected;  // by reason
@@ -69,16 +64,11 @@ class MethodCounters {
   void Sent(size_t bytes) { Add(bytes_out_, bytes); }
   // `code` of google.rpc.
   void Ended(int code) { Add(by_code_[code >= 0 && static_cast<size_t>(code) < kCodes ? static_cast<size_t>(code) : 2], 1); }
-  void Took(Duration time) {
-    const auto micros = static_cast<uint64_t>(std::max<int64_t>(0, time.count() / 1000));
-    Add(latency_[std::min<size_t>(std::bit_width(micros), kLatencyBuckets - 1)], 1);
-    Add(latency_micros_sum_, micros);
-  }
+  void Took(Duration time) { latency_.Add(time); }
   ClientCounters::Method Read() const {
     ClientCounters::Method read{
-        .method = method_, .bytes_in = bytes_in_, .bytes_out = bytes_out_, .latency_micros_sum = latency_micros_sum_};
+        .method = method_, .bytes_in = bytes_in_, .bytes_out = bytes_out_, .latency = latency_.Read()};
     for (size_t i = 0; i < kCodes; ++i) read.by_code[i] = by_code_[i];
-    for (size_t i = 0; i < kLatencyBuckets; ++i) read.latency[i] = latency_[i];
     return read;
   }
 
@@ -87,8 +77,7 @@ class MethodCounters {
 
   const std::string method_;
   std::array<std::atomic<uint64_t>, kCodes> by_code_{};
-  std::array<std::atomic<uint64_t>, kLatencyBuckets> latency_{};
-  std::atomic<uint64_t> latency_micros_sum_{0};
+  DurationHistogram latency_;
   std::atomic<uint64_t> bytes_in_{0};
   std::atomic<uint64_t> bytes_out_{0};
 };

@@ -8,6 +8,12 @@
 
 #include "server/rpc/client/standard_calls.h"
 #include "server/rpc/guard/intake.h"
+#include "proto/methods.h"
+#include "flotilla/v1/cluster.pb.h"
+#include "flotilla/v1/consume.pb.h"
+#include "flotilla/v1/group.pb.h"
+#include "flotilla/v1/produce.pb.h"
+#include "flotilla/v1/transaction.pb.h"
 
 namespace flotilla::rpc::client {
 namespace {
@@ -20,12 +26,12 @@ using Start = BytesStream* (*)(Edge&, MethodCounters&, CallbackServerContext*);
 
 // What serves a method. Those of the broker that are hot or streams, and gRPC's own; all other unary ones are served by name.
 Start StartOf(const google::protobuf::MethodDescriptor& descriptor, const std::string& method) {
-  if (method == "/flotilla.v1.ProduceService/Produce") return StartProduce;
-  if (method == "/flotilla.v1.TransactionService/Commit") return StartCommit;
-  if (method == "/flotilla.v1.ConsumeService/Fetch") return StartFetch;
-  if (method == "/flotilla.v1.ConsumeService/Subscribe") return StartSubscribe;
-  if (method == "/flotilla.v1.GroupService/Consume") return StartConsume;
-  if (method == "/flotilla.v1.ClusterService/WatchMetadata") return StartWatchMetadata;
+  if (method == PathOf<v1::ProduceRequest>()) return StartProduce;
+  if (method == PathOf<v1::CommitRequest>()) return StartCommit;
+  if (method == PathOf<v1::FetchRequest>()) return StartFetch;
+  if (method == PathOf<v1::SubscribeRequest>()) return StartSubscribe;
+  if (method == PathOf<v1::ConsumeRequest>()) return StartConsume;
+  if (method == PathOf<v1::WatchMetadataRequest>()) return StartWatchMetadata;
   if (descriptor.service()->name() == "CoordinationService" && descriptor.server_streaming()) {
     return descriptor.client_streaming() ? StartPlainExchange : StartPlainStream;
   }
@@ -43,7 +49,7 @@ DescribedService::DescribedService(const google::protobuf::ServiceDescriptor& se
   for (int i = 0; i < service.method_count(); ++i) {
     const google::protobuf::MethodDescriptor& method = *service.method(i);
     MethodCounters& counters = NewCounters("/" + service.full_name() + "/" + method.name());
-    if (counters.method() != "/flotilla.v1.ProduceService/ProduceStream") {
+    if (counters.method() != PathOf<v1::ProduceStreamRequest>()) {
       const Start start = StartOf(method, counters.method());
       Add(edge, counters, [start, &edge, &counters](CallbackServerContext* context) { return start(edge, counters, context); });
       continue;

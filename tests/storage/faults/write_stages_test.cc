@@ -11,7 +11,7 @@ class WriteStagesTest : public DiskTest {
   WriteStages Stages() const { return dynamic_cast<const RocksStore&>(*store_).Stages(); }
 };
 
-uint64_t CountOf(const StageCounts& stage) { return std::reduce(stage.counts.begin(), stage.counts.end()); }
+uint64_t CountOf(const DurationCounts& stage) { return std::reduce(stage.counts.begin(), stage.counts.end()); }
 
 TEST_P(WriteStagesTest, ASlowSyncIsTheQueueTimeOfTheNextTask) {
   constexpr uint64_t kHeldNanos = 20'000'000;
@@ -31,7 +31,7 @@ TEST_P(WriteStagesTest, ASlowSyncIsTheQueueTimeOfTheNextTask) {
   const WriteStages after = Stages();
   EXPECT_GE(after.queue.nanos_total - before.queue.nanos_total, kHeldNanos);
   EXPECT_GE(after.write.nanos_total + after.sync.nanos_total, before.write.nanos_total + before.sync.nanos_total + kHeldNanos);
-  for (const StageCounts* stage : {&after.queue, &after.write, &after.sync, &after.publish}) {
+  for (const DurationCounts* stage : {&after.queue, &after.write, &after.sync, &after.publish}) {
     EXPECT_EQ(CountOf(*stage), 3U);
     EXPECT_GT(stage->nanos_total, 0U);
   }

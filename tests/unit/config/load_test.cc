@@ -183,7 +183,7 @@ TEST(LoadTest, AFileIsReadFromTheDisk) {
 }
 
 TEST(DevConfigTest, IsOneNodeOnLoopbackThatFoundsItsCluster) {
-  const Config config = DevConfig("/tmp/flotilla");
+  const Config config = LoadDevConfig("/tmp/flotilla", {.hostname = "localhost"}).config;
   EXPECT_EQ(config.node.data_dir, "/tmp/flotilla");
   EXPECT_EQ(config.cluster.name, "dev");
   EXPECT_EQ(config.cluster.bootstrap, Bootstrap::kSingle);
@@ -209,7 +209,7 @@ TEST(DevConfigTest, ListensBeyondLoopbackWhenInsecureIsSaid) {
 }
 
 TEST(AdvertisedAddressTest, IsWhatIsWrittenElseWhereTheNodeListens) {
-  Config config = DevConfig("/d");
+  Config config = LoadDevConfig("/d", {.hostname = "localhost"}).config;
   config.node.name = "n1";
   EXPECT_EQ(ToString(AdvertisedAddress(config, {"10.0.0.1", 0}, std::nullopt, 7)), "10.0.0.1:7");
   EXPECT_EQ(ToString(AdvertisedAddress(config, {"0.0.0.0", 0}, std::nullopt, 7)), "n1:7");

@@ -18,7 +18,7 @@ using ::testing::IsEmpty;
 
 class MachineTest : public testing::Test {
  protected:
-  MachineTest() : config_(config::DevConfig(scratch_ / "data")) {}
+  MachineTest() : config_(config::LoadDevConfig(scratch_ / "data", {.hostname = "localhost"}).config) {}
 
   std::vector<std::string> Problems() const {
     std::vector<std::string> problems;

@@ -38,7 +38,7 @@ TEST(CatalogueTest, EveryRefusalIsInTheCatalogueWithItsCode) {
   for (const Refusal refusal : Refusals()) {
     const auto* entry = Entry(RefusalName(refusal));
     ASSERT_NE(entry, nullptr) << RefusalName(refusal);
-    EXPECT_EQ(CodeIn(*entry), RefusalCode(refusal)) << entry->name();
+    EXPECT_EQ(CodeIn(*entry), ToError(Refuse(refusal, "why")).code()) << entry->name();
   }
 }
 

@@ -28,6 +28,7 @@ class RouterBackend final : public Backend {
   struct SeenCall {
     Caller caller;
     CallOptions options;
+    bool idempotent = false;
   };
 
   explicit RouterBackend(EventLoop& loop) : loop_(loop) {}
@@ -35,7 +36,7 @@ class RouterBackend final : public Backend {
   Task<client::Result<Bytes>> CallRaw(Caller& caller, const RawRequest& request, const CallOptions& options) override {
     co_await Yield(loop_);
     if (!request.method.ends_with("/Authenticate")) {
-      calls.push_back({caller, options});
+      calls.push_back({caller, options, request.idempotent});
       co_return response;
     }
     ++logins;
@@ -232,9 +233,9 @@ TEST_F(HttpRouterTest, OnlyReadsAndCallsWithARequestIdAreRetriedAfterAnUnknownOu
   Serve(Health());
   Serve(Post("AdminService/DeleteTopic"));
   Serve(Post("AdminService/DeleteTopic", {}, R"({"request_id":"r"})"));
-  EXPECT_TRUE(backend_.calls.at(0).options.idempotent);
-  EXPECT_FALSE(backend_.calls.at(1).options.idempotent);
-  EXPECT_TRUE(backend_.calls.at(2).options.idempotent);
+  EXPECT_TRUE(backend_.calls.at(0).idempotent);
+  EXPECT_FALSE(backend_.calls.at(1).idempotent);
+  EXPECT_TRUE(backend_.calls.at(2).idempotent);
 }
 
 TEST_F(HttpRouterTest, LongPollExtendsTheDefaultTimeoutButNotTheCallers) {

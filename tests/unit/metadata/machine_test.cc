@@ -178,12 +178,6 @@ TEST_F(MachineTest, ALongLogAsksForASnapshot) {
 
 // --- the feed
 
-class CountingWatcher final : public FeedWatcher {
- public:
-  std::vector<LogIndex> versions;
-  void OnMetadata(LogIndex version) override { versions.push_back(version); }
-};
-
 class FeedTest : public ::testing::Test {
  protected:
   FeedTest() {
@@ -222,15 +216,6 @@ TEST_F(FeedTest, ASlowWatcherGetsTheWholeImage) {
 }
 
 TEST_F(FeedTest, AVersionThatThisFeedNeverSawIsAReset) { EXPECT_TRUE(feed_.After(LogIndex{999'999}).reset); }
-
-TEST_F(FeedTest, WatchersAreToldUntilTheyLeave) {
-  CountingWatcher watcher;
-  feed_.AddWatcher(watcher);
-  const LogIndex version = Create("a");
-  feed_.RemoveWatcher(watcher);
-  Create("b");
-  EXPECT_THAT(watcher.versions, ::testing::ElementsAre(version));
-}
 
 }  // namespace
 }  // namespace flotilla::metadata

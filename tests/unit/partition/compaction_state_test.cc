@@ -137,7 +137,7 @@ TEST(CompactionStateTest, RecordsFromTheLastStableOffsetOnStayNewAndInTheLog) {
   state.Append(1000, 8, 1000);
   state.Begin(LogIndex{7}, {.stable = Offset{15}, .end = Offset{20}}, 2000);
   EXPECT_EQ(state.new_bytes(), 250U);
-  EXPECT_EQ(state.new_tombstones(), 2U);
+  EXPECT_EQ(state.StableNewData({.stable = Offset{20}, .end = Offset{20}}).tombstones, 2U);
   EXPECT_EQ(*CompactionState::Decode(BytesOf(state)), state);
   EXPECT_FALSE(Keep(&state, 9, HeaderOf(0, 20)).ok());
   ASSERT_TRUE(Keep(&state, 9, HeaderOf(0, 15), {{5, "b"}}).ok());

@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "server/partition/batch.h"
+#include "storage/base/varint.h"
 
 namespace flotilla::partition {
 
@@ -24,10 +25,6 @@ struct TestRecord {
   std::optional<int64_t> timestamp_ms = {};
 };
 
-inline void AppendVarint(uint64_t value, std::string* out) {
-  for (; value >= 0x80; value >>= 7) out->push_back(static_cast<char>(value | 0x80));
-  out->push_back(static_cast<char>(value));
-}
 inline void AppendField(uint32_t field, const std::string& bytes, std::string* out) {
   AppendVarint(field << 3 | 2, out);
   AppendVarint(bytes.size(), out);

@@ -167,11 +167,11 @@ TEST(ProtobufTest, NestedAnysAndEmptyWideMessagesAreBounded) {
   std::string any;
   for (int i = 0; i < 1000; ++i) {
     std::string outer = "\x0a\x14/google.protobuf.Any\x12";
-    AppendVarint(any.size(), outer);
+    AppendVarint(any.size(), &outer);
     any = outer + any;
   }
   std::string record = "\x0a";
-  AppendVarint(any.size(), record);
+  AppendVarint(any.size(), &record);
   const SchemaPointer with_any =
       Parsed(Format::kProtobuf, R"(import "google/protobuf/any.proto"; message M { optional google.protobuf.Any a = 1; })");
   EXPECT_THAT(Decoded(with_any, record + any), HasSubstr("nested too deeply"));

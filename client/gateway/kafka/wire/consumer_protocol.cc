@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "client/gateway/kafka/wire/decoder.h"
-#include "client/gateway/kafka/wire/encoder.h"
 
 namespace flotilla::gateway::wire {
 namespace {
@@ -21,16 +20,6 @@ Result<Message> DecodeVersioned(const Bytes& bytes) {
   return message;
 }
 
-template <typename Message>
-Bytes EncodeVersioned(const Message& message, int16_t version) {
-  CHECK_GE(version, 0);
-  CHECK_LE(version, kConsumerProtocolVersionMax);
-  Encoder encoder(version, /*flexible=*/false);
-  encoder(version);
-  encoder(message);
-  return encoder.FinishBytes();
-}
-
 }  // namespace
 
 Result<ConsumerSubscription> DecodeSubscription(const Bytes& bytes) { return DecodeVersioned<ConsumerSubscription>(bytes); }
@@ -39,9 +28,5 @@ Result<ConsumerAssignment> DecodeAssignment(const Bytes& bytes) {
   if (bytes.empty()) return ConsumerAssignment();
   return DecodeVersioned<ConsumerAssignment>(bytes);
 }
-
-Bytes EncodeSubscription(const ConsumerSubscription& subscription, int16_t version) { return EncodeVersioned(subscription, version); }
-
-Bytes EncodeAssignment(const ConsumerAssignment& assignment, int16_t version) { return EncodeVersioned(assignment, version); }
 
 }  // namespace flotilla::gateway::wire

@@ -48,7 +48,4 @@ Result<ConsumerSubscription> DecodeSubscription(const Bytes& bytes);
 // No bytes at all are an empty assignment: that is what a member gets when the group leader leaves it out.
 Result<ConsumerAssignment> DecodeAssignment(const Bytes& bytes);
 
-Bytes EncodeSubscription(const ConsumerSubscription& subscription, int16_t version);
-Bytes EncodeAssignment(const ConsumerAssignment& assignment, int16_t version);
-
 }  // namespace flotilla::gateway::wire
