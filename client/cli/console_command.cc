@@ -9,7 +9,7 @@
 #include "client/cli/exit_codes.h"
 #include "client/cli/schema_options.h"
 #include "client/cli/session.h"
-#include "client/gateway/http/local_console.h"
+#include "client/gateway/http/console/local_console.h"
 #include "flotilla/v1/cluster.pb.h"
 
 namespace flotilla::cli {

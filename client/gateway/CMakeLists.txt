@@ -6,7 +6,7 @@ find_package(OpenSSL REQUIRED)
 flotilla_library(flotilla_gateway_logging SOURCES net/logging.cc PUBLIC flotilla_base)
 
 # The CLI links this too: a mirror from Kafka translates topic configs by the same table.
-flotilla_library(flotilla_kafka_topic_configs SOURCES kafka/topic_configs.cc HEADERS light PUBLIC flotilla_client PRIVATE flotilla_gateway_logging)
+flotilla_library(flotilla_kafka_topic_configs SOURCES kafka/admin/topic_configs.cc HEADERS light PUBLIC flotilla_client PRIVATE flotilla_gateway_logging)
 
 # Asio's macros and templates stay out of the other sources' unit.
 set_source_files_properties(net/event_loop.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
@@ -56,20 +56,20 @@ flotilla_library(
   flotilla_gateway_kafka
   SOURCES kafka/context.cc kafka/dispatch_table.cc kafka/errors.cc kafka/ids.cc kafka/server.cc kafka/session.cc
 
-          kafka/data_handlers.cc kafka/fetch_handler.cc kafka/fetch_plan.cc kafka/log_offset_handlers.cc kafka/metadata_handlers.cc
-          kafka/fetch_encoder.cc kafka/fetch_read_ahead.cc kafka/offset_lookup.cc kafka/oldest_batches.cc
-          kafka/leader_epochs.cc kafka/produce_handlers.cc
+          kafka/records/data_handlers.cc kafka/records/fetch_handler.cc kafka/records/fetch_plan.cc kafka/records/log_offset_handlers.cc kafka/records/metadata_handlers.cc
+          kafka/records/fetch_encoder.cc kafka/records/fetch_read_ahead.cc kafka/records/offset_lookup.cc kafka/records/oldest_batches.cc
+          kafka/records/leader_epochs.cc kafka/records/produce_handlers.cc
 
-          kafka/committed_offset_handlers.cc kafka/group_admin_handlers.cc kafka/group_fields.cc kafka/group_handlers.cc
-          kafka/consumer_group_handlers.cc
+          kafka/groups/committed_offset_handlers.cc kafka/groups/group_admin_handlers.cc kafka/groups/group_fields.cc kafka/groups/group_handlers.cc
+          kafka/groups/consumer_group_handlers.cc
 
-          kafka/delayed_request_filter.cc kafka/transaction_admin_handlers.cc kafka/transaction_calls.cc kafka/transaction_handlers.cc
+          kafka/transactions/delayed_request_filter.cc kafka/transactions/transaction_admin_handlers.cc kafka/transactions/transaction_calls.cc kafka/transactions/transaction_handlers.cc
 
-          kafka/admin_handlers.cc kafka/config_handlers.cc kafka/topic_creation.cc kafka/topic_handlers.cc
-          kafka/quota_handlers.cc kafka/replica_handlers.cc kafka/topic_settings.cc
+          kafka/admin/admin_handlers.cc kafka/admin/config_handlers.cc kafka/admin/topic_creation.cc kafka/admin/topic_handlers.cc
+          kafka/admin/quota_handlers.cc kafka/admin/replica_handlers.cc kafka/admin/topic_settings.cc
 
-          kafka/acl_handlers.cc kafka/acl_mapping.cc kafka/authorized_operations.cc kafka/credential_handlers.cc
-          kafka/sasl_handlers.cc kafka/sasl_messages.cc
+          kafka/security/acl_handlers.cc kafka/security/acl_mapping.cc kafka/security/authorized_operations.cc kafka/security/credential_handlers.cc
+          kafka/security/sasl_handlers.cc kafka/security/sasl_messages.cc
 
   HEADERS light
   PUBLIC flotilla_gateway_schemas flotilla_kafka_topic_configs flotilla_kafka_wire)

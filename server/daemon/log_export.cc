@@ -11,8 +11,8 @@
 
 #include "flotilla/v1/records.pb.h"
 #include "server/metadata/metadata_machine.h"
-#include "server/partition/compacted_records.h"
-#include "server/partition/transaction_marker.h"
+#include "server/partition/compaction/compacted_records.h"
+#include "server/partition/transactions/transaction_marker.h"
 #include "storage/base/base64.h"
 #include "storage/base/utf8.h"
 #include "storage/rocks/stopped_store.h"

@@ -16,10 +16,10 @@
 #include "server/metadata/records.h"
 #include "server/partition/batch.h"
 #include "server/partition/codec.h"
-#include "server/partition/compacted_records.h"
+#include "server/partition/compaction/compacted_records.h"
 #include "server/partition/partition_machine.h"
 #include "server/partition/topic_mode.h"
-#include "server/partition/transaction_marker.h"
+#include "server/partition/transactions/transaction_marker.h"
 #include "storage/base/text.h"
 #include "storage/rocks/stopped_store.h"
 

@@ -5,31 +5,14 @@ flotilla_library(
     append_chains.cc
     batch.cc
     codec.cc
-    compacted_positions.cc
-    compacted_records.cc
-    compacted_segments.cc
-    compaction_codec.cc
-    compaction_entries.cc
-    compaction_state.cc
-    compactor.cc
     context.cc
     fetch.cc
     fetch_parts.cc
     fetched_batch.cc
-    gather.cc
     joined_batches.cc
-    key_index.cc
-    key_indexer.cc
-    key_maintenance.cc
-    key_mode.cc
-    key_reads.cc
-    lagging_keys.cc
-    log_front.cc
-    offset_map.cc
     partition.cc
     partition_machine.cc
     pending_batches.cc
-    pending_transactions.cc
     produce.cc
     produce_checks.cc
     producer_state.cc
@@ -37,15 +20,32 @@ flotilla_library(
     record_set.cc
     record_walk.cc
     repeated_batch.cc
-    retention.cc
-    scan_prefetch.cc
-    tier_jobs.cc
-    tiering.cc
-    time_index.cc
     time_search.cc
     topic_mode.cc
-    transaction_index.cc
-    transaction_marker.cc
-    unapplied_keys.cc
+    compaction/compacted_positions.cc
+    compaction/compacted_records.cc
+    compaction/compacted_segments.cc
+    compaction/compaction_codec.cc
+    compaction/compaction_entries.cc
+    compaction/compaction_state.cc
+    compaction/compactor.cc
+    compaction/gather.cc
+    compaction/key_mode.cc
+    compaction/offset_map.cc
+    keys/key_index.cc
+    keys/key_indexer.cc
+    keys/key_maintenance.cc
+    keys/key_reads.cc
+    keys/lagging_keys.cc
+    keys/scan_prefetch.cc
+    keys/unapplied_keys.cc
+    retention/log_front.cc
+    retention/retention.cc
+    retention/time_index.cc
+    tiering/tier_jobs.cc
+    tiering/tiering.cc
+    transactions/pending_transactions.cc
+    transactions/transaction_index.cc
+    transactions/transaction_marker.cc
   PUBLIC flotilla_raft flotilla_refusal flotilla_tier
   PRIVATE flotilla_compression flotilla_kafka_batch)

@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "server/errors/refusal.h"
-#include "server/partition/compacted_records.h"
+#include "server/partition/compaction/compacted_records.h"
 
 namespace flotilla::partition {
 namespace {

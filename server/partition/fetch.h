@@ -24,7 +24,7 @@
 #include "server/partition/context.h"
 #include "server/partition/fetched_batch.h"
 #include "server/partition/time_search.h"
-#include "server/partition/transaction_index.h"
+#include "server/partition/transactions/transaction_index.h"
 
 namespace flotilla::partition {
 

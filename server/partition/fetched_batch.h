@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "server/partition/batch.h"
-#include "server/partition/transaction_index.h"
+#include "server/partition/transactions/transaction_index.h"
 #include "storage/log/entry.h"
 
 namespace flotilla::partition {

@@ -9,7 +9,7 @@
 
 #include "server/errors/refusal.h"
 #include "server/partition/record_walk.h"
-#include "server/partition/trim_check.h"
+#include "server/partition/retention/trim_check.h"
 
 namespace flotilla::partition {
 namespace {

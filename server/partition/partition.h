@@ -20,16 +20,16 @@
 #include <utility>
 #include <vector>
 
-#include "server/partition/compactor.h"
+#include "server/partition/compaction/compactor.h"
 #include "server/partition/context.h"
 #include "server/partition/fetch.h"
-#include "server/partition/key_indexer.h"
-#include "server/partition/key_maintenance.h"
-#include "server/partition/key_reads.h"
+#include "server/partition/keys/key_indexer.h"
+#include "server/partition/keys/key_maintenance.h"
+#include "server/partition/keys/key_reads.h"
 #include "server/partition/partition_machine.h"
 #include "server/partition/produce.h"
-#include "server/partition/retention.h"
-#include "server/partition/tiering.h"
+#include "server/partition/retention/retention.h"
+#include "server/partition/tiering/tiering.h"
 
 namespace flotilla::partition {
 

@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "server/partition/topic_mode.h"
-#include "server/partition/transaction_marker.h"
+#include "server/partition/transactions/transaction_marker.h"
 #include "storage/base/coding.h"
 
 namespace flotilla::partition {

@@ -22,13 +22,13 @@
 #include <vector>
 
 #include "raft/node/state_machine.h"
-#include "server/partition/compacted_positions.h"
-#include "server/partition/compaction_state.h"
+#include "server/partition/compaction/compacted_positions.h"
+#include "server/partition/compaction/compaction_state.h"
 #include "server/partition/config.h"
-#include "server/partition/key_index.h"
-#include "server/partition/key_mode.h"
+#include "server/partition/keys/key_index.h"
+#include "server/partition/compaction/key_mode.h"
 #include "server/partition/producer_state.h"
-#include "server/partition/transaction_index.h"
+#include "server/partition/transactions/transaction_index.h"
 #include "storage/base/ids.h"
 #include "storage/base/status.h"
 #include "storage/tier/manifest.h"

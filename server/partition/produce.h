@@ -24,9 +24,9 @@
 #include "server/partition/batch.h"
 #include "server/partition/context.h"
 #include "server/partition/joined_batches.h"
-#include "server/partition/key_reads.h"
+#include "server/partition/keys/key_reads.h"
 #include "server/partition/pending_batches.h"
-#include "server/partition/pending_transactions.h"
+#include "server/partition/transactions/pending_transactions.h"
 #include "server/partition/repeated_batch.h"
 #include "server/partition/topic_mode.h"
 

@@ -8,7 +8,7 @@
 #include <utility>
 #include <vector>
 
-#include "server/partition/compacted_records.h"
+#include "server/partition/compaction/compacted_records.h"
 
 namespace flotilla::partition {
 

@@ -5,7 +5,7 @@
 #include <string_view>
 #include <vector>
 
-#include "server/partition/compacted_records.h"
+#include "server/partition/compaction/compacted_records.h"
 #include "server/partition/record_set.h"
 #include "server/partition/record_walk.h"
 

@@ -4,7 +4,7 @@
 #include <cstdint>
 #include <optional>
 
-#include "server/partition/compacted_segments.h"
+#include "server/partition/compaction/compacted_segments.h"
 #include "storage/log/log_store.h"
 #include "storage/tier/partition_objects.h"
 

@@ -4,7 +4,7 @@
 
 #include "server/partition/batch.h"
 #include "server/partition/partition_machine.h"
-#include "server/partition/transaction_marker.h"
+#include "server/partition/transactions/transaction_marker.h"
 #include "tests/fuzz/fuzz.h"
 
 using namespace flotilla;

@@ -1,6 +1,6 @@
 // Arbitrary bytes as a SASL PLAIN or OAUTHBEARER message, and as a bare token after SaslHandshake v0. The nodes parse SCRAM: see
 // credentials_fuzzer.cc.
-#include "client/gateway/kafka/sasl_messages.h"
+#include "client/gateway/kafka/security/sasl_messages.h"
 #include "client/gateway/kafka/wire/cluster_messages.h"
 #include "storage/base/utf8.h"
 #include "tests/fuzz/fuzz.h"

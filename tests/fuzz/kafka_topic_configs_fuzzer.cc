@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "client/gateway/kafka/topic_configs.h"
+#include "client/gateway/kafka/admin/topic_configs.h"
 #include "storage/base/utf8.h"
 #include "tests/fuzz/fuzz.h"
 

@@ -2,7 +2,7 @@
 // "record HEADER VALUE" a record to decode, validate and filter.
 #include <sstream>
 
-#include "client/gateway/http/field_filter.h"
+#include "client/gateway/http/records/field_filter.h"
 #include "client/gateway/http/message.h"
 #include "client/schemas/record_codec.h"
 #include "client/text/json_text.h"

@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "client/cpp/record_set_writer.h"
-#include "client/gateway/kafka/topic_configs.h"
+#include "client/gateway/kafka/admin/topic_configs.h"
 #include "storage/base/text.h"
 
 namespace flotilla::copy {

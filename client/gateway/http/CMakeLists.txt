@@ -9,23 +9,23 @@ flotilla_library(
 # The plain routes.
 flotilla_library(
   flotilla_gateway_http_records
-  SOURCES cursor.cc
-          event_stream.cc
-          field_filter.cc
-          produce_plan.cc
-          produce_queue.cc
-          produce_route.cc
-          read_page.cc
-          read_query.cc
-          read_ranges.cc
-          read_record.cc
-          read_scan.cc
-          record_openapi.cc
-          record_parameters.cc
-          record_renderer.cc
-          record_routes.cc
-          record_support.cc
-          text_search.cc
+  SOURCES records/cursor.cc
+          records/event_stream.cc
+          records/field_filter.cc
+          records/produce_plan.cc
+          records/produce_queue.cc
+          records/produce_route.cc
+          records/read_page.cc
+          records/read_query.cc
+          records/read_ranges.cc
+          records/read_record.cc
+          records/read_scan.cc
+          records/record_openapi.cc
+          records/record_parameters.cc
+          records/record_renderer.cc
+          records/record_routes.cc
+          records/record_support.cc
+          records/text_search.cc
   HEADERS messages
   PUBLIC flotilla_gateway_http_base
   PRIVATE flotilla_partitioner)
@@ -41,12 +41,12 @@ add_custom_command(
   VERBATIM)
 
 # A library of its own, so that a change to the console recompiles one small file.
-flotilla_library(flotilla_console_files SOURCES console_files.cc HEADERS none)
+flotilla_library(flotilla_console_files SOURCES console/console_files.cc HEADERS none)
 set_target_properties(flotilla_console_files PROPERTIES CXX_COMPILER_LAUNCHER "") # ccache does not see the embedded files change
 add_dependencies(flotilla_console_files flotilla_console_bundle)
 target_compile_definitions(flotilla_console_files PRIVATE FLOTILLA_CONSOLE_DIR="${FLOTILLA_CONSOLE_DIR}"
                                                           FLOTILLA_API_DESCRIPTORS="${api_descriptors}")
-set_source_files_properties(console_files.cc PROPERTIES OBJECT_DEPENDS "${FLOTILLA_CONSOLE_FILES};${api_descriptors}"
+set_source_files_properties(console/console_files.cc PROPERTIES OBJECT_DEPENDS "${FLOTILLA_CONSOLE_FILES};${api_descriptors}"
                                                         SKIP_UNITY_BUILD_INCLUSION ON)
 
 # Beast's templates stay out of the other sources' unit.
@@ -62,9 +62,9 @@ flotilla_library(
           request_parser.cc
           router.cc
           server.cc
-          session_routes.cc
+          console/session_routes.cc
           socket_writer.cc
-          static_routes.cc
+          console/static_routes.cc
           unary_route.cc
   HEADERS light
   PUBLIC flotilla_gateway_http_records
@@ -73,7 +73,7 @@ flotilla_library(
 # The server of `flotilla console`.
 flotilla_library(
   flotilla_local_console
-  SOURCES link_authenticator.cc local_console.cc
+  SOURCES console/link_authenticator.cc console/local_console.cc
   HEADERS light
   PUBLIC flotilla_client
   PRIVATE flotilla_gateway_http flotilla_tls)

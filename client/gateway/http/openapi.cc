@@ -9,8 +9,8 @@
 #include <vector>
 
 #include "client/gateway/http/api_methods.h"
-#include "client/gateway/http/console_files.h"
-#include "client/gateway/http/record_routes.h"
+#include "client/gateway/http/console/console_files.h"
+#include "client/gateway/http/records/record_routes.h"
 #include "client/text/text.h"
 
 namespace flotilla::gateway::web {

@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "client/gateway/http/errors.h"
-#include "client/gateway/http/record_support.h"
+#include "client/gateway/http/records/record_support.h"
 
 namespace flotilla::gateway::web {
 namespace {

@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "client/gateway/kafka/limits.h"
-#include "client/gateway/kafka/sasl_messages.h"
+#include "client/gateway/kafka/security/sasl_messages.h"
 #include "flotilla/v1/security.pb.h"
 #include "storage/base/utf8.h"
 

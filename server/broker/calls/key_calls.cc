@@ -14,7 +14,7 @@
 #include "server/feature_levels.h"
 #include "server/metadata/compacted_topics.h"
 #include "server/metadata/transactional_topics.h"
-#include "server/partition/scan_prefetch.h"
+#include "server/partition/keys/scan_prefetch.h"
 #include "storage/base/text.h"
 #include "proto/methods.h"
 

@@ -15,7 +15,7 @@
 #include "flotilla/v1/consume.pb.h"
 #include "server/broker/calls/scan_records.h"
 #include "server/broker/service/member_context.h"
-#include "server/partition/key_reads.h"
+#include "server/partition/keys/key_reads.h"
 
 namespace flotilla::partition {
 class ScanPrefetchPool;

@@ -13,7 +13,7 @@
 #include "server/errors/refusal.h"
 #include "server/feature_levels.h"
 #include "server/metadata/compacted_topics.h"
-#include "server/partition/trim_check.h"
+#include "server/partition/retention/trim_check.h"
 #include "server/security/permission.h"
 
 namespace flotilla::broker {

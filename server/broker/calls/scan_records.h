@@ -8,7 +8,7 @@
 #include <string_view>
 #include <vector>
 
-#include "server/partition/key_reads.h"
+#include "server/partition/keys/key_reads.h"
 #include "storage/base/bytes.h"
 
 namespace flotilla::broker {

@@ -6,7 +6,7 @@
 
 #include "flotilla/v1/common.pb.h"
 #include "server/broker/service/member_context.h"
-#include "server/partition/transaction_index.h"
+#include "server/partition/transactions/transaction_index.h"
 
 namespace flotilla::broker {
 

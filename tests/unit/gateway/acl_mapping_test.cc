@@ -1,4 +1,4 @@
-#include "client/gateway/kafka/acl_mapping.h"
+#include "client/gateway/kafka/security/acl_mapping.h"
 
 #include <gtest/gtest.h>
 

@@ -10,7 +10,7 @@
 #include "client/gateway/cluster/limits.h"
 #include "client/gateway/cluster/live_gateways.h"
 #include "client/gateway/cluster/produce_encoding.h"
-#include "client/gateway/kafka/fetch_plan.h"
+#include "client/gateway/kafka/records/fetch_plan.h"
 #include "client/gateway/kafka/wire/codec.h"
 
 namespace flotilla::gateway::kafka {

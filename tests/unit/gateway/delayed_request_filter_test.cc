@@ -1,4 +1,4 @@
-#include "client/gateway/kafka/delayed_request_filter.h"
+#include "client/gateway/kafka/transactions/delayed_request_filter.h"
 
 #include <gtest/gtest.h>
 

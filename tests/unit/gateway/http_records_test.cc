@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "client/gateway/http/errors.h"
-#include "client/gateway/http/record_routes.h"
+#include "client/gateway/http/records/record_routes.h"
 #include "tests/unit/gateway/http_records_backend.h"
 
 namespace flotilla::gateway::web {

@@ -1,4 +1,4 @@
-#include "client/gateway/kafka/oldest_batches.h"
+#include "client/gateway/kafka/records/oldest_batches.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "client/gateway/kafka/sasl_messages.h"
+#include "client/gateway/kafka/security/sasl_messages.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "client/gateway/kafka/topic_configs.h"
+#include "client/gateway/kafka/admin/topic_configs.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

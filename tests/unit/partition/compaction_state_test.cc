@@ -1,5 +1,5 @@
 // The log entries of a compaction and the state derived from them: formats and rules, without a partition.
-#include "server/partition/compaction_state.h"
+#include "server/partition/compaction/compaction_state.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "server/errors/refusal.h"
-#include "server/partition/compactor.h"
+#include "server/partition/compaction/compactor.h"
 #include "server/partition/record_walk.h"
 #include "storage/base/random.h"
 #include "tests/unit/partition/keys_scene.h"

@@ -1,4 +1,4 @@
-#include "server/partition/offset_map.h"
+#include "server/partition/compaction/offset_map.h"
 
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 // Retention: which records expire, and by which clock.
-#include "server/partition/retention.h"
+#include "server/partition/retention/retention.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -1,5 +1,5 @@
 // Scans of keys that are scattered over the log: what they return, how much they read, and how much memory they take.
-#include "server/partition/scan_prefetch.h"
+#include "server/partition/keys/scan_prefetch.h"
 
 #include <gtest/gtest.h>
 

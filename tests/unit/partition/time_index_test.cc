@@ -1,4 +1,4 @@
-#include "server/partition/time_index.h"
+#include "server/partition/retention/time_index.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -1,11 +1,11 @@
 // The transaction index by itself, and the stored formats of transactions.
-#include "server/partition/transaction_index.h"
+#include "server/partition/transactions/transaction_index.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include "server/partition/partition_machine.h"
-#include "server/partition/transaction_marker.h"
+#include "server/partition/transactions/transaction_marker.h"
 #include "storage/base/random.h"
 
 namespace flotilla::partition {

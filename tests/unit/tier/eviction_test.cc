@@ -1,7 +1,7 @@
 // What is verified before an eviction, and what happens to a damaged object.
 #include <gmock/gmock.h>
 
-#include "server/partition/tier_jobs.h"
+#include "server/partition/tiering/tier_jobs.h"
 #include "tests/unit/tier/uploaded_log.h"
 
 namespace flotilla::tier {

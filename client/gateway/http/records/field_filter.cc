@@ -1,0 +1,68 @@
+#include "client/gateway/http/records/field_filter.h"
+
+#include <algorithm>
+#include <compare>
+#include <cstdlib>
+
+#include "client/text/json_text.h"
+#include "client/text/text.h"
+
+namespace flotilla::gateway::web {
+namespace {
+
+// Each level reads the rest of the value again.
+constexpr size_t kFilterDepthMax = 32;
+
+// Protobuf's 64-bit integers and Avro's decimals are strings. A long double holds every 64-bit integer.
+std::optional<long double> NumberIn(const std::string& text) {
+  if (text.empty() || text.find_first_not_of("+-.0123456789eE") != std::string::npos || cli::FindJsonError(text)) return std::nullopt;
+  return std::strtold(text.c_str(), nullptr);
+}
+
+}  // namespace
+
+std::optional<FieldFilter> FieldFilter::Parse(std::string_view text) {
+  const size_t at = text.find_first_of("=!<>");
+  if (at == std::string_view::npos) return std::nullopt;
+  FieldFilter filter;
+  filter.path_ = cli::TrimSpace(text.substr(0, at));
+  filter.operator_ = text.substr(at, text.substr(at + 1).starts_with('=') ? 2 : 1);
+  filter.operand_ = cli::TrimSpace(text.substr(at + filter.operator_.size()));
+  if (filter.operand_.starts_with('"') && !cli::FindJsonError(filter.operand_)) filter.operand_ = cli::DecodeJsonString(filter.operand_);
+  if (filter.path_.empty() || filter.operator_ == "!") return std::nullopt;
+  return filter;
+}
+
+bool FieldFilter::Matches(std::string_view json) const {
+  return !cli::FindJsonError(json) && MatchesAt(json.substr(json.find_first_not_of(cli::kJsonSpace)), path_, 0);
+}
+
+// A name may have dots itself.
+bool FieldFilter::MatchesAt(std::string_view json, std::string_view path, size_t depth) const {
+  if (depth > kFilterDepthMax) return false;
+  if (json.front() != '[' && (path.empty() || json.front() != '{')) return path.empty() && Compare(json);
+  for (cli::JsonItems items(json); const auto item = items.Next();) {
+    if (json.front() == '[') {
+      if (MatchesAt(*item, path, depth + 1)) return true;
+      continue;
+    }
+    const std::string name = cli::DecodeJsonString(*item);
+    const std::string_view value = items.Next().value_or("null");
+    const bool leads = path == name || (path.starts_with(name) && path[name.size()] == '.');
+    if (leads && MatchesAt(value, path.substr(std::min(name.size() + 1, path.size())), depth + 1)) return true;
+  }
+  return false;
+}
+
+bool FieldFilter::Compare(std::string_view json) const {
+  const std::string text = json.front() == '"' ? cli::DecodeJsonString(json) : std::string(json);
+  const std::optional<long double> number = NumberIn(text);
+  const std::optional<long double> other = NumberIn(operand_);
+  const bool orders = operator_.front() == '<' || operator_.front() == '>';
+  if (orders && (json == "null" || json.front() == '{' || (other && !number) || (!other && json.front() != '"'))) return false;
+  const std::partial_ordering order = number && other ? *number <=> *other : text <=> operand_;
+  if (std::is_eq(order)) return operator_ != "!=" && operator_.ends_with('=');
+  return operator_ == "!=" || operator_.front() == (std::is_lt(order) ? '<' : '>');
+}
+
+}  // namespace flotilla::gateway::web
