@@ -67,8 +67,8 @@ int GetKey(Session& session, const KeyOptions& options) {
   request.set_stale_ok(options.stale_ok);
   if (options.partition) request.set_partition(*options.partition);
   v1::LookupResponse response;
-  const client::Error failure = client::CallForResult(session.client(), PathOf<v1::LookupRequest>(), client::CallEffect::kReads,
-                                                      request, &response, session.Interruptible(ReportingRetries(session)));
+  const client::Error failure = client::CallForResult(session.client(), PathOf<v1::LookupRequest>(), client::CallEffect::kReads, request,
+                                                      &response, session.Interruptible(ReportingRetries(session)));
   if (!failure.ok()) return session.interrupted() ? kExitInterrupted : session.Fail(failure);
   const v1::LookupResult& result = response.results(0);
   if (!result.has_record()) {

@@ -10,8 +10,8 @@
 #include "client/cli/stored_login.h"
 #include "client/text/text.h"
 #include "storage/base/text.h"
-#include "storage/oidc/oauth.h"
 #include "storage/oidc/jwt.h"
+#include "storage/oidc/oauth.h"
 #include "storage/tls/digests.h"
 
 namespace flotilla::cli {

@@ -4,8 +4,8 @@
 
 #include "flotilla/v1/security.pb.h"
 #include "storage/base/text.h"
-#include "storage/oidc/oauth.h"
 #include "storage/oidc/jwt.h"
+#include "storage/oidc/oauth.h"
 
 namespace flotilla::cli {
 namespace {

@@ -326,7 +326,8 @@ Result<std::string> Client::CallOnce(const std::string& method, const std::strin
     }
     const Duration left = deadline - clock_.Now();
     if (left <= Duration::zero()) {
-      return Error(ErrorCode::kDeadlineExceeded, reasons::kDeadlineExceeded, Retry::kSafe, "the deadline expired before the call was sent" + unreachable);
+      return Error(ErrorCode::kDeadlineExceeded, reasons::kDeadlineExceeded, Retry::kSafe,
+                   "the deadline expired before the call was sent" + unreachable);
     }
     const Duration timeout = options.idempotent && any_node ? std::min(left, options_.attempt_timeout) : left;
     const CallMode mode = options.idempotent ? CallMode::kRepeatable : CallMode::kOnce;
@@ -336,7 +337,8 @@ Result<std::string> Client::CallOnce(const std::string& method, const std::strin
     unreachable += "\n  " + std::string(answer.error().message());
   }
   if (unreachable.empty()) {
-    return Error(ErrorCode::kInvalidArgument, reasons::kInvalidArgument, Retry::kNever, "no broker is given; name at least one as HOST:PORT");
+    return Error(ErrorCode::kInvalidArgument, reasons::kInvalidArgument, Retry::kNever,
+                 "no broker is given; name at least one as HOST:PORT");
   }
   return Error(ErrorCode::kUnavailable, reasons::kUnreachable, Retry::kSafe, "no broker can be reached:" + unreachable);
 }

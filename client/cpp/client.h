@@ -4,8 +4,8 @@
 //   v1::GetHealthResponse health;
 //   Error error = client.Call(v1::GetHealthRequest(), &health);
 //
-// It owns the connections, the view of the cluster with its refresh (discovery.h), the failure detector (node_monitor.h) and the retry loop.
-// Producers and consumers are made on a client and share its connections, one per node. Any thread. Outlives them.
+// It owns the connections, the view of the cluster with its refresh (discovery.h), the failure detector (node_monitor.h) and the retry
+// loop. Producers and consumers are made on a client and share its connections, one per node. Any thread. Outlives them.
 #pragma once
 
 #include <atomic>
@@ -143,7 +143,7 @@ class Client {
   std::mutex mutex_;
   std::map<std::string, std::shared_ptr<Connection>> connections_;  // guarded by mutex_
   std::deque<std::function<void()>> tasks_;                         // guarded by mutex_
-  std::atomic<bool> stopping_ = false;  // written with mutex_
+  std::atomic<bool> stopping_ = false;                              // written with mutex_
   std::condition_variable wakeup_;
   const std::shared_ptr<NodeMonitor> monitor_;  // its thread uses the members above
   std::thread worker_;

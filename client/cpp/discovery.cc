@@ -158,7 +158,9 @@ void Discovery::ProbeCandidates(bool verified_too) {
   }
   for (const std::string& address : to_probe) {
     const auto probed = std::bind_front(&Discovery::OnProbed, this, address);
-    client_.ConnectionTo(address)->StartCall(PathOf<v1::GetServerInfoRequest>(), {Bytes()}, kDiscoverEvery, {}, probed)->set_mode(CallMode::kIdle);
+    client_.ConnectionTo(address)
+        ->StartCall(PathOf<v1::GetServerInfoRequest>(), {Bytes()}, kDiscoverEvery, {}, probed)
+        ->set_mode(CallMode::kIdle);
   }
 }
 

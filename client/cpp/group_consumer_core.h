@@ -103,7 +103,7 @@ class GroupConsumerCore : public std::enable_shared_from_this<GroupConsumerCore>
   Error final_error_;
 
   std::shared_ptr<PendingCall> joining_;  // the JoinGroup in flight
-  MonotonicTime joining_since_;  // differs for each call
+  MonotonicTime joining_since_;           // differs for each call
   MonotonicTime join_at_;
   Backoff backoff_;
   std::optional<MonotonicTime> failing_since_;

@@ -12,7 +12,7 @@ namespace {
 
 using namespace group_support;  // NOLINT(google-build-using-namespace): shared by the two files of this class
 
-constexpr Duration kJoinWait = std::chrono::seconds(5);          // for a change
+constexpr Duration kJoinWait = std::chrono::seconds(5);  // for a change
 constexpr Duration kJoinTimeout = std::chrono::seconds(8);
 constexpr Duration kJoinAgain = std::chrono::milliseconds(100);  // after an answer that came at once and had no changes
 constexpr Duration kLeaveTimeoutMin = std::chrono::milliseconds(500);

@@ -9,8 +9,8 @@
 namespace flotilla::client {
 namespace {
 
-constexpr size_t kBatchBytesMax = size_t{4} << 20;                // a request has 8 MiB
-constexpr int kInFlightIdempotentMax = 5;                         // what a partition remembers of a producer
+constexpr size_t kBatchBytesMax = size_t{4} << 20;  // a request has 8 MiB
+constexpr int kInFlightIdempotentMax = 5;           // what a partition remembers of a producer
 
 Error Invalid(std::string message) {
   return Error(ErrorCode::kInvalidArgument, reasons::kInvalidArgument, Retry::kNever, std::move(message));

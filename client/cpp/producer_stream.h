@@ -33,7 +33,7 @@ class ProducerCore::NodeStream final : public StreamEvents, public std::enable_s
   std::deque<size_t> waiting;  // lanes whose batch is due, for answers; entries may be out of date
   bool writing = false;
   bool ended = false;
-  bool answered = false;          // the node is alive
+  bool answered = false;                  // the node is alive
   std::map<int64_t, Written> unanswered;  // by correlation id, which is the order of sending
  private:
   const std::weak_ptr<ProducerCore> core_;

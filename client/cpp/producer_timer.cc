@@ -8,7 +8,7 @@
 namespace flotilla::client {
 namespace {
 
-constexpr Duration kScanEvery = ProduceClock::kLookEvery;                       // how late retries and timeouts may be noticed
+constexpr Duration kScanEvery = ProduceClock::kLookEvery;  // how late retries and timeouts may be noticed
 
 }  // namespace
 

@@ -81,7 +81,10 @@ Gateway::Gateway(EventLoop& loop, GatewayConfig settings, client::ClientOptions 
       shards_{&primary_},
       http_authenticator_(loop, config_.http, primary_.backend),
       pages_({static_cast<http::MetricSource*>(this)}, {static_cast<http::ReadinessSource*>(this)}),
-      status_settings_{.status_pages = &pages_, .body_bytes_max = kStatusBodyBytesMax, .request_timeout = kStatusTimeout, .idle_timeout = kStatusTimeout},
+      status_settings_{.status_pages = &pages_,
+                       .body_bytes_max = kStatusBodyBytesMax,
+                       .request_timeout = kStatusTimeout,
+                       .idle_timeout = kStatusTimeout},
       status_server_(loop, status_settings_, primary_.backend, primary_.schemas, http_authenticator_) {}
 
 Status Gateway::WatchClusterKeys() {

@@ -26,9 +26,9 @@
 #include "server/partition/joined_batches.h"
 #include "server/partition/keys/key_reads.h"
 #include "server/partition/pending_batches.h"
-#include "server/partition/transactions/pending_transactions.h"
 #include "server/partition/repeated_batch.h"
 #include "server/partition/topic_mode.h"
+#include "server/partition/transactions/pending_transactions.h"
 
 namespace flotilla::partition {
 

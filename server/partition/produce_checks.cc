@@ -7,9 +7,9 @@
 
 #include "server/errors/refusal.h"
 #include "server/partition/compaction/compacted_records.h"
+#include "server/partition/keys/unapplied_keys.h"
 #include "server/partition/record_walk.h"
 #include "server/partition/transactions/transaction_marker.h"
-#include "server/partition/keys/unapplied_keys.h"
 
 namespace flotilla::partition {
 namespace {

@@ -8,10 +8,10 @@
 
 #include "storage/base/coding.h"
 #include "storage/base/random.h"
+#include "storage/http/http_client.h"
 #include "storage/objects/s3_protocol.h"
 #include "storage/objects/stores.h"
 #include "storage/tls/digests.h"
-#include "storage/http/http_client.h"
 
 namespace flotilla::objects {
 namespace {
@@ -130,15 +130,17 @@ class S3Store final : public Store {
   http_client::Request Signed(const S3Request& request, const Credentials& credentials) const {
     const auto timeout = std::max(std::chrono::seconds(1), std::chrono::ceil<std::chrono::seconds>(options_.timeout));
     const size_t bytes = request.body != nullptr ? request.body->size() : request.response_bytes_max;
-    http_client::Request sent{.url = url_ + request.target,
-                              .method = request.method,
-                              .ca_file = options_.ca_file,
-                              .response_bytes_max = std::max(request.response_bytes_max, kS3XmlBytesMax),
-                              .timeout = 2 * timeout + std::chrono::seconds(std::min<size_t>(bytes / http_client::kBytesPerSecondMin, INT32_MAX)),
-                              .stall_timeout = timeout};
+    http_client::Request sent{
+        .url = url_ + request.target,
+        .method = request.method,
+        .ca_file = options_.ca_file,
+        .response_bytes_max = std::max(request.response_bytes_max, kS3XmlBytesMax),
+        .timeout = 2 * timeout + std::chrono::seconds(std::min<size_t>(bytes / http_client::kBytesPerSecondMin, INT32_MAX)),
+        .stall_timeout = timeout};
     if (request.body != nullptr) sent.body = request.body->view();
-    sent.headers = S3SignedHeaders(options_.region, credentials,
-                                   {.method = request.method, .url = sent.url, .body = sent.body.value_or(""), .time_ms = clock_.WallMillis()});
+    sent.headers =
+        S3SignedHeaders(options_.region, credentials,
+                        {.method = request.method, .url = sent.url, .body = sent.body.value_or(""), .time_ms = clock_.WallMillis()});
     if (sent.body) sent.headers.emplace_back("content-type: application/octet-stream");
     if (const std::optional<ByteRange>& range = request.range) {
       sent.headers.push_back("range: bytes=" + std::to_string(range->position) + "-" + std::to_string(range->position + range->bytes - 1));

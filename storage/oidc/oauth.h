@@ -6,8 +6,8 @@
 #include <string_view>
 
 #include "storage/base/status.h"
-#include "storage/oidc/json.h"
 #include "storage/http/http_client.h"
+#include "storage/oidc/json.h"
 
 namespace flotilla::oidc {
 

@@ -5,9 +5,9 @@
 #include <bit>
 
 #include "storage/base/coding.h"
+#include "storage/base/varint.h"
 #include "storage/rocks/reader.h"
 #include "storage/rocks/rocks_status.h"
-#include "storage/base/varint.h"
 
 namespace flotilla::storage {
 namespace {
@@ -30,7 +30,6 @@ std::vector<LogIndex> IndexesOf(const std::vector<Entry>& entries) {
   for (const Entry& entry : entries) indexes.push_back(entry.index());
   return indexes;
 }
-
 
 }  // namespace
 

@@ -41,7 +41,7 @@ if(TARGET flotillad AND TARGET flotilla_cli)
   endforeach()
 
   # These check how long a failover takes, and which disk is the slowest.
-  flotilla_scenes(exclusive failures disk)
+  flotilla_scenes(exclusive failures failure_detector disk)
   flotilla_scenes(light access access_calls access_manual access_revoke bad_input certificates classic_groups command_line consume
                   impersonation kafka_topics keeping keys leaderless locks peer_authority pipes produce profiles released retention topics)
   flotilla_scenes(light console_command installation listings one_node_down self_healing)

@@ -243,7 +243,7 @@ class BackupTest(BackupScene):
         data.write_bytes(damaged)
         self.assertIn("--skip-damaged", self.backup("restore", code=1))
         for _ in range(2):
-            (hole,) = json.loads(self.backup("restore", "--skip-damaged", "-o", "json", code=8).splitlines()[0])["holes"]
+            (hole,) = json.JSONDecoder().raw_decode(self.backup("restore", "--skip-damaged", "-o", "json", code=8))[0]["holes"]
         start, end, records = contents(self.cluster, self.topic)[0]
         intact = [record for record in records if not hole["first_offset"] <= record[0] < hole["end_offset"]]
         self.assertEqual((hole["kind"], contents(self.target, self.topic)[0]), ("COPY_HOLE_KIND_DAMAGED", (start, end, intact)))
@@ -293,7 +293,7 @@ class BackupTest(BackupScene):
         self.write_megabytes(4)
         for ending, code in ((signal.SIGTERM, 130), (signal.SIGKILL, -signal.SIGKILL)):
             create = self.start(self.cluster, "backup", "create", self.place, "--topics", self.topic, "--rate", "10KiB")
-            self.assertIn("%", create.stderr.readline())
+            self.assertTrue(any("%" in line for line in create.stderr))
             self.assertIn("STORE_LOCKED", self.try_to_prune(first))
             create.send_signal(ending)
             self.assertEqual(create.wait(timeout=60), code)
@@ -336,7 +336,8 @@ class BackupTest(BackupScene):
         self.create()
         self.client.write(self.topic, b"a", b"b", b"c")
         self.run_on(self.cluster, "topic", "trim", self.topic, "-p", 0, "--before", 2, "--yes")
-        self.assertEqual(self.create()["holes"], [{"topic": self.topic, "partition": 0, "first_offset": 0, "end_offset": 2}])
+        self.assertEqual(self.create()["holes"], [{"topic": self.topic, "partition": 0, "first_offset": 0, "end_offset": 2,
+                                                   "kind": "COPY_HOLE_KIND_TRIMMED", "accepted": False}])
         for output in (self.backup("verify"), self.backup("restore", "--topics", self.topic)):
             self.assertIn("offsets 0 to 1 were trimmed", output)
         self.assert_restored()

@@ -202,12 +202,15 @@ class Chain:
             file.write_bytes(content)
 
     def snapshot_of_store(self):
-        """Stops the cluster once its store is current, and reduces the model to what was uploaded."""
+        """Copies the store once it is current, and reduces the model to what was uploaded."""
         self.topics = {name: copy.deepcopy(self.topics[name]) for name in self.tiered_names()}
         self.lost = {one for one in self.lost if one[0] in self.topics}
-        for partition in (one for topic in self.topics.values() for one in topic.partitions):
-            partition.end, partition.open_from = partition.stable_end, None
-            partition.records = {at: record for at, record in partition.records.items() if at < partition.end}
+        for name, topic in self.topics.items():
+            for number, partition in enumerate(topic.partitions):
+                partition.end, partition.open_from = partition.stable_end, None
+                if self.cluster is not self.history.cluster:  # a gap at the end of a copy is uploaded with the next record
+                    partition.end = max([partition.start, *(at + 1 for at in partition.records if (name, number, at) not in self.lost)])
+                partition.records = {at: record for at, record in partition.records.items() if at < partition.end}
         store = self.new_folder()
 
         def is_current():
@@ -223,7 +226,7 @@ class Chain:
         client, topic = self.cluster.nodes[0].client, self.topics[name]
         listed = json.loads(run_cli("tier", "list", store, "--topics", name, "-o", "json").stdout or "{}").get("partitions", [])
         starts = [one.log_start_offset for one in details_of(client, name)]
-        ranges = [(one["topic"], one["log_start_offset"], one["end_offset"]) for one in listed]
+        ranges = [(one["topic"], one["start_offset"], one["end_offset"]) for one in listed]
         folders = [folder for number in range(len(starts)) for folder in store.glob(f"*/{described(client, name).topic.topic_id}/{number}")]
         descriptions = [max(folder.glob("topic/[0-9]*"), default=None) for folder in folders]
         return (ranges == [(name, start, one.end) for start, one in zip(starts, topic.partitions)] and len(folders) == len(starts)

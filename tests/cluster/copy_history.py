@@ -9,7 +9,7 @@ from tier_scene import EVICT_AT_ONCE, run
 
 Record = collections.namedtuple("Record", "timestamp_ms key value headers")
 NAMES = ("orders", "orders-old", "events", "a.b_c")
-KINDS = {"tiered": EVICT_AT_ONCE, "plain": {}, "compacted": {"cleanup": "compact", "compaction_lag_ms_max": "1"}}
+KINDS = {"tiered": EVICT_AT_ONCE, "plain": {}, "compacted": {"cleanup": "compact", "key_placement": "free", "compaction_lag_ms_max": "1"}}
 TIMESTAMPS_MS = (-(2**40), -2, 0, 1, 1_700_000_000_000)
 HEADERS = (("", b""), ("trace", b"1"), ("trace", b"\xff\0"), ("größe", None), ('"\\\n', b"x"))
 SETTING = "record_bytes_max"
@@ -74,7 +74,8 @@ class History:
     def _create(self, name):
         kind = self.chance.choice(["tiered", "tiered", *KINDS])
         topic = self.topics[name] = Topic(kind, "500000", [Partition() for _ in range(self.chance.randint(1, 3))])
-        self.client.create_topic(name, len(topic.partitions), 1, config={**KINDS[kind], "transactions": "true", SETTING: topic.setting})
+        settings = [f"--set={key}={value}" for key, value in {**KINDS[kind], "transactions": "true", SETTING: topic.setting}.items()]
+        run(self.cluster, "topic", "create", name, "-p", len(topic.partitions), *settings)
 
     def _delete(self, name):
         deleted = self.client.admin.DeleteTopic(admin_pb2.DeleteTopicRequest(topic={"name": name}), timeout=TIMEOUT_S)

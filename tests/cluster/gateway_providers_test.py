@@ -80,7 +80,8 @@ class GatewayProvidersTest(HttpCalls, SecuredGatewayScene):
     def test_a_token_in_place_of_the_key_file_is_not_logged(self):
         gateway = self.extra_gateway({"cluster": {"api_key_file": self.provider.token("ann")}}, start=False)
         gateway.start(wait=False)
-        wait_until("it has ended", lambda: not gateway.running)
+        self.assertEqual(gateway.wait_for_its_end(), 1)
+        gateway.kill()
         self.assertIn("may be the secret", gateway.log())
         self.assertNotIn("eyJ", gateway.log())
 

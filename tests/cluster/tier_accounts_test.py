@@ -25,7 +25,7 @@ class AccountScene(TierScene):
     def listed(self, topics=None):
         """[(topic, start offset, end offset)], by partition."""
         done = run_cli("tier", "list", self.place, "--topics", topics or self.topic, "-o", "json")
-        return [(one["topic"], one["log_start_offset"], one["end_offset"]) for one in json.loads(done.stdout or "{}").get("partitions", [])]
+        return [(one["topic"], one["start_offset"], one["end_offset"]) for one in json.loads(done.stdout or "{}").get("partitions", [])]
 
     def on_store(self, cluster, verb, *options, code=0):
         return self.run_on(cluster, "tier", verb, self.place, "--topics", self.topic + "*", *options, code=code)
@@ -50,7 +50,7 @@ class StoredTopicsTest(AccountScene):
         self.create_tiered()
         self.write_and_evict(20)
         self.run_on(self.cluster, "topic", "trim", self.topic, "-p", 0, "--before", 20, "--yes")
-        self.run_on(self.cluster, "topic", "alter", self.topic, "--partitions", 4, "--yes")
+        self.run_on(self.cluster, "topic", "add-partitions", self.topic, 4, "--yes")
         wait_until("the store knows", lambda: self.listed() == [(self.topic, 20, 20), *[(self.topic, 0, 0)] * 3] and not self.objects())
         new = self.enterContext(Cluster(1))
         self.on_store(new, "restore")

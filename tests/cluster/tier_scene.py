@@ -81,7 +81,8 @@ class TierScene(GatewayScene):
     def setUpClass(cls):
         cls.folder = pathlib.Path(cls.enterClassContext(tempfile.TemporaryDirectory(prefix="flotilla_tier_")))
         cls.settings = cls.make_store()
-        cls.cluster = start_cluster(cls.enterClassContext, cls.NODES, cls.settings, unused=cls.UNUSED)
+        cls.cluster = start_cluster(cls.enterClassContext, cls.NODES, cls.settings, unused=cls.UNUSED,
+                                    gateway_settings=[cls.GATEWAY_SETTINGS])
         cls.start_gateways()
 
     def run_on(self, cluster, *arguments, code=0):

@@ -64,7 +64,7 @@ class FaultyS3Test(TierScene):
         self.alter("local_retention_ms=-1")
         self.values += self.write([b"x" * 200])
         wait_until("it is uploaded", lambda: details_of(self.client, self.topic)[0].tier.uploaded_end_offset == 201)
-        name = max(name for name in self.server.objects if self.topic_id in name)
+        name = max(name for name in self.server.objects if self.topic_id in name and name.endswith(".log"))
         content, time = self.server.objects[name]
         self.server.objects[name] = (with_flipped_bit(content), time)
         self.server.fault = lambda method, path: (403, "AccessDenied") if method == "PUT" and path.endswith(".log") else None

@@ -2,8 +2,8 @@
 // "record HEADER VALUE" a record to decode, validate and filter.
 #include <sstream>
 
-#include "client/gateway/http/records/field_filter.h"
 #include "client/gateway/http/message.h"
+#include "client/gateway/http/records/field_filter.h"
 #include "client/schemas/record_codec.h"
 #include "client/text/json_text.h"
 #include "flotilla/v1/records.pb.h"

@@ -341,7 +341,8 @@ class FlotillaSink final : public Sink {
     if (response.results_size() != request.items_size()) return MalformedResponseError(PathOf<v1::ProduceRequest>());
     for (const v1::ProduceResult& result : response.results()) {
       if (result.has_error()) return PartitionItemError(KeyOf(topic), static_cast<int32_t>(ends->size()), result.error());
-      if (result.placements_size() != 1 || !result.placements(0).has_base_offset()) return MalformedResponseError(PathOf<v1::ProduceRequest>());
+      if (result.placements_size() != 1 || !result.placements(0).has_base_offset())
+        return MalformedResponseError(PathOf<v1::ProduceRequest>());
       ends->push_back(result.placements(0).base_offset());
     }
     return {};

@@ -94,7 +94,8 @@ class FlotillaWriter final : public Writer {
           item.mutable_position()->set_point(v1::START_POINT_LATEST);
           asked.push_back(ids[next]);
         }
-        lookups_[calls_.Call(address, PathOf<v1::ListOffsetsRequest>(), request.SerializeAsString(), kWriterEndOffsetTimeout)] = std::move(asked);
+        lookups_[calls_.Call(address, PathOf<v1::ListOffsetsRequest>(), request.SerializeAsString(), kWriterEndOffsetTimeout)] =
+            std::move(asked);
       }
     }
   }

@@ -92,8 +92,7 @@ class NodeCalls::StreamArrivals final : public client::StreamEvents, public std:
   std::weak_ptr<client::Stream> stream_ FLOTILLA_GUARDED_BY(mutex_);
 };
 
-NodeCalls::NodeCalls(client::Client& client)
-    : client_(client), inbox_(std::make_shared<Inbox>()) {}
+NodeCalls::NodeCalls(client::Client& client) : client_(client), inbox_(std::make_shared<Inbox>()) {}
 
 // A connection cancels its calls, and waits for their last callbacks.
 NodeCalls::~NodeCalls() = default;

@@ -23,11 +23,7 @@ client::Error StreamClosed(const std::string& address, const std::string& cause)
 class ProduceStreams::NodeStream : public std::enable_shared_from_this<NodeStream> {
  public:
   NodeStream(EventLoop& loop, NodePool& nodes, std::string address, const Caller& caller)
-      : loop_(loop),
-        nodes_(nodes),
-        address_(std::move(address)),
-        user_(caller.user),
-        credential_id_(caller.credential_id) {}
+      : loop_(loop), nodes_(nodes), address_(std::move(address)), user_(caller.user), credential_id_(caller.credential_id) {}
   ~NodeStream() { Close(CancelledError()); }
 
   void Open(const client::Metadata& metadata) {

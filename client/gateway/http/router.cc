@@ -11,12 +11,12 @@
 #include <utility>
 #include <vector>
 
+#include "client/gateway/http/console/session_routes.h"
+#include "client/gateway/http/console/static_routes.h"
 #include "client/gateway/http/errors.h"
 #include "client/gateway/http/origin.h"
 #include "client/gateway/http/records/record_routes.h"
 #include "client/gateway/http/registry_route.h"
-#include "client/gateway/http/console/session_routes.h"
-#include "client/gateway/http/console/static_routes.h"
 #include "client/gateway/http/unary_route.h"
 #include "client/text/text.h"
 

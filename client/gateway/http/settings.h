@@ -5,8 +5,8 @@
 #include <string>
 #include <vector>
 
-#include "storage/base/clock.h"
 #include "deploy/service/pages.h"
+#include "storage/base/clock.h"
 
 // Not `http`, which would hide flotilla::http, the metrics pages.
 namespace flotilla::gateway::web {

@@ -134,8 +134,7 @@ Duration RequestedWait(const ProtoMessage& call) {
 }
 
 client::Result<CallOptions> CallOptionsOf(const Request& request, const Settings& settings, const ProtoMessage& call) {
-  CallOptions options{.timeout = settings.request_timeout,
-                      .wait = RequestedWait(call)};
+  CallOptions options{.timeout = settings.request_timeout, .wait = RequestedWait(call)};
   const std::optional<std::string_view> header = FindField(request.headers, "connect-timeout-ms");
   if (!header) return options;
   const std::string text(*header);

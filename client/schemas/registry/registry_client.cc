@@ -21,7 +21,11 @@ client::Result<std::string> CallRemote(const RemoteRegistry& registry, const htt
   for (const std::string& segment : request.path) url += "/" + PercentEncoded(segment, segment.starts_with('.') ? "-_~" : "-._~");
   char separator = '?';
   for (const auto& [name, value] : request.parameters) url += std::exchange(separator, '&') + name + "=" + PercentEncoded(value);
-  http_client::Request sent{.url = url, .method = request.method, .ca_certificates = registry.ca_certificates, .response_bytes_max = 2 * kResponseBytesMax, .timeout = registry.timeout};
+  http_client::Request sent{.url = url,
+                            .method = request.method,
+                            .ca_certificates = registry.ca_certificates,
+                            .response_bytes_max = 2 * kResponseBytesMax,
+                            .timeout = registry.timeout};
   if (!request.body.empty()) {
     sent.headers.emplace_back("Content-Type: application/json");
     sent.body = request.body;

@@ -5,6 +5,7 @@
 #include <string>
 #include <utility>
 
+#include "proto/methods.h"
 #include "server/broker/calls/health.h"
 #include "server/broker/limits.h"
 #include "server/broker/messages/describe.h"
@@ -14,11 +15,9 @@
 #include "server/metadata/move_plan.h"
 #include "server/metadata/transactional_topics.h"
 #include "server/security/permission.h"
-#include "proto/methods.h"
 
 namespace flotilla::broker {
 namespace {
-
 
 // What keeps replicas on nodes that are being decommissioned. Sizes do not matter for that.
 std::vector<std::string> Obstacles(const metadata::Image& image) {
@@ -62,12 +61,15 @@ void ClusterCalls::GetHealth(PendingCall call, const v1::GetHealthRequest& /*req
   if (controller.node == member_.self || node == nullptr || caller == nullptr || call.forwarded()) {
     return HealthHere(call, controller.node == member_.self);
   }
-  member_.board.CallNode(
-      *node, {.method = PathOf<v1::GetHealthRequest>(), .principal = caller->principal, .timeout = limits::kDescribeTimeout, .grace = limits::kDescribeTimeout},
-      [this, call](const NodeResponse& response) {
-        const Result<v1::GetHealthResponse> health = Decoded<v1::GetHealthResponse>(response.bytes);
-        health.ok() ? call.RespondWith(*health) : HealthHere(call, false);
-      });
+  member_.board.CallNode(*node,
+                         {.method = PathOf<v1::GetHealthRequest>(),
+                          .principal = caller->principal,
+                          .timeout = limits::kDescribeTimeout,
+                          .grace = limits::kDescribeTimeout},
+                         [this, call](const NodeResponse& response) {
+                           const Result<v1::GetHealthResponse> health = Decoded<v1::GetHealthResponse>(response.bytes);
+                           health.ok() ? call.RespondWith(*health) : HealthHere(call, false);
+                         });
 }
 
 void ClusterCalls::HealthHere(PendingCall call, bool controller_answers) {

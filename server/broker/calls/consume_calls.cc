@@ -2,12 +2,12 @@
 
 #include <utility>
 
+#include "proto/methods.h"
 #include "server/broker/data/fetch_session.h"
 #include "server/broker/limits.h"
 #include "server/broker/messages/describe.h"
 #include "server/errors/error_codec.h"
 #include "storage/base/text.h"
-#include "proto/methods.h"
 
 namespace flotilla::broker {
 
@@ -127,13 +127,15 @@ Reply<v1::GrantCreditResponse> ConsumeCalls::GrantCredit(PendingCall call, const
   }
   const metadata::Node* there = member_.image().FindNode(*node);
   if (there == nullptr || call.forwarded()) return gone;
-  member_.board.CallNode(
-      *there,
-      {.method = PathOf<v1::GrantCreditRequest>(), .request = request.SerializeAsString(), .principal = call.principal(), .timeout = limits::kPeerCallTimeout},
-      [call, gone](const NodeResponse& response) {
-        if (!response.bytes.ok()) return call.Fail(response.replaced ? gone : response.bytes.status());
-        call.RespondBytes(*response.bytes);
-      });
+  member_.board.CallNode(*there,
+                         {.method = PathOf<v1::GrantCreditRequest>(),
+                          .request = request.SerializeAsString(),
+                          .principal = call.principal(),
+                          .timeout = limits::kPeerCallTimeout},
+                         [call, gone](const NodeResponse& response) {
+                           if (!response.bytes.ok()) return call.Fail(response.replaced ? gone : response.bytes.status());
+                           call.RespondBytes(*response.bytes);
+                         });
   return kDeferred;
 }
 

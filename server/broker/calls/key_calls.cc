@@ -4,6 +4,7 @@
 #include <charconv>
 #include <utility>
 
+#include "proto/methods.h"
 #include "proto/partitioner.h"
 #include "server/broker/limits.h"
 #include "server/broker/messages/describe.h"
@@ -16,11 +17,9 @@
 #include "server/metadata/transactional_topics.h"
 #include "server/partition/keys/scan_prefetch.h"
 #include "storage/base/text.h"
-#include "proto/methods.h"
 
 namespace flotilla::broker {
 namespace {
-
 
 constexpr size_t kLookupBytesMax = limits::kMiB;  // of keys
 constexpr int32_t kScanPageMax = 10'000;

@@ -8,12 +8,11 @@
 #include <utility>
 
 #include "flotilla/v1/transaction.pb.h"
-#include "server/broker/limits.h"
 #include "proto/methods.h"
+#include "server/broker/limits.h"
 
 namespace flotilla::broker {
 namespace {
-
 
 struct OwnerLookups {
   std::map<int64_t, std::vector<v1::OpenTransaction*>> by_id;

@@ -12,7 +12,6 @@
 namespace flotilla::broker {
 namespace {
 
-
 // Clocks within this distance count as agreeing.
 constexpr int64_t kToleranceMillis = 1000;
 // A larger jump against the monotonic clock between two readings is a clock step.

@@ -3,8 +3,8 @@
 #include <utility>
 
 #include "flotilla/v1/group.pb.h"
-#include "server/security/permission.h"
 #include "proto/methods.h"
+#include "server/security/permission.h"
 
 namespace flotilla::broker {
 

@@ -6,11 +6,11 @@
 #include <set>
 #include <utility>
 
+#include "proto/methods.h"
 #include "server/broker/groups/group_rules.h"
 #include "server/broker/messages/describe.h"
 #include "server/errors/error_codec.h"
 #include "server/errors/refusal.h"
-#include "proto/methods.h"
 
 namespace flotilla::broker {
 namespace {

@@ -6,10 +6,10 @@
 #include <string_view>
 #include <utility>
 
+#include "proto/methods.h"
 #include "server/broker/routing/retry.h"
 #include "server/coordinator/locks/checks.h"
 #include "server/coordinator/locks/keys.h"
-#include "proto/methods.h"
 
 namespace flotilla::broker {
 namespace {

@@ -3,13 +3,13 @@
 #include <algorithm>
 #include <chrono>
 
+#include "proto/methods.h"
 #include "server/broker/coordinators/request_rules.h"
 #include "server/broker/limits.h"
 #include "server/broker/queues/dead_letter_writer.h"
 #include "server/broker/queues/queue_notices.h"
 #include "server/broker/queues/taken_jobs.h"
 #include "server/coordinator/queues/settings.h"
-#include "proto/methods.h"
 
 namespace flotilla::broker {
 namespace {

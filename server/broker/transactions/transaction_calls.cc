@@ -5,6 +5,7 @@
 #include <optional>
 #include <utility>
 
+#include "proto/methods.h"
 #include "server/broker/limits.h"
 #include "server/broker/messages/describe.h"
 #include "server/broker/transactions/describe_transaction.h"
@@ -14,7 +15,6 @@
 #include "server/errors/error_codec.h"
 #include "server/feature_levels.h"
 #include "server/metadata/config_schema.h"
-#include "proto/methods.h"
 
 namespace flotilla::broker {
 namespace {

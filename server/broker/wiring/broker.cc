@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "proto/methods.h"
 #include "server/broker/limits.h"
 #include "server/errors/error_codec.h"
 #include "server/errors/refusal.h"
@@ -13,7 +14,6 @@
 #include "server/metadata/records.h"
 #include "server/metadata/recovery.h"
 #include "server/security/gate.h"
-#include "proto/methods.h"
 
 namespace flotilla::broker {
 namespace {

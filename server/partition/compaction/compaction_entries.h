@@ -4,8 +4,8 @@
 #include <cstdint>
 #include <vector>
 
-#include "server/partition/config.h"
 #include "server/partition/compaction/gather.h"
+#include "server/partition/config.h"
 
 namespace flotilla::partition {
 

@@ -28,11 +28,11 @@
 
 #include "raft/node/raft_host.h"
 #include "server/partition/compaction/compaction_state.h"
-#include "server/partition/context.h"
 #include "server/partition/compaction/gather.h"
+#include "server/partition/context.h"
 #include "server/partition/keys/lagging_keys.h"
-#include "server/partition/retention/retention.h"
 #include "server/partition/keys/unapplied_keys.h"
+#include "server/partition/retention/retention.h"
 
 namespace flotilla::partition {
 

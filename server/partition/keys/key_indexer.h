@@ -11,8 +11,8 @@
 #include <memory>
 #include <optional>
 
-#include "server/partition/context.h"
 #include "server/partition/compaction/gather.h"
+#include "server/partition/context.h"
 
 namespace flotilla::partition {
 

@@ -6,8 +6,8 @@
 #include "server/partition/compaction/compacted_positions.h"
 #include "server/partition/compaction/compacted_records.h"
 #include "server/partition/context.h"
-#include "server/partition/record_finder.h"
 #include "server/partition/keys/scan_prefetch.h"
+#include "server/partition/record_finder.h"
 
 namespace flotilla::partition {
 namespace {

@@ -16,8 +16,8 @@
 
 #include "server/partition/context.h"
 #include "server/partition/retention/log_front.h"
-#include "server/partition/tiering/tier_jobs.h"
 #include "server/partition/retention/time_index.h"
+#include "server/partition/tiering/tier_jobs.h"
 
 namespace flotilla::partition {
 

@@ -66,8 +66,7 @@ class MethodCounters {
   void Ended(int code) { Add(by_code_[code >= 0 && static_cast<size_t>(code) < kCodes ? static_cast<size_t>(code) : 2], 1); }
   void Took(Duration time) { latency_.Add(time); }
   ClientCounters::Method Read() const {
-    ClientCounters::Method read{
-        .method = method_, .bytes_in = bytes_in_, .bytes_out = bytes_out_, .latency = latency_.Read()};
+    ClientCounters::Method read{.method = method_, .bytes_in = bytes_in_, .bytes_out = bytes_out_, .latency = latency_.Read()};
     for (size_t i = 0; i < kCodes; ++i) read.by_code[i] = by_code_[i];
     return read;
   }

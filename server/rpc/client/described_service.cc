@@ -6,14 +6,14 @@
 #include <string>
 #include <utility>
 
-#include "server/rpc/client/standard_calls.h"
-#include "server/rpc/guard/intake.h"
-#include "proto/methods.h"
 #include "flotilla/v1/cluster.pb.h"
 #include "flotilla/v1/consume.pb.h"
 #include "flotilla/v1/group.pb.h"
 #include "flotilla/v1/produce.pb.h"
 #include "flotilla/v1/transaction.pb.h"
+#include "proto/methods.h"
+#include "server/rpc/client/standard_calls.h"
+#include "server/rpc/guard/intake.h"
 
 namespace flotilla::rpc::client {
 namespace {

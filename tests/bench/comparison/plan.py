@@ -45,8 +45,8 @@ UNBATCHED = Workload(batch_bytes=1, in_flight=256, idempotent=False)
 LZ4, ZSTD = 3, 4
 # The only workload that ends after a number of bytes.
 SUSTAINED = "sustained"
-# The partition's leader is killed during this one.
-FAILOVER = "failover"
+# The partition's leader is killed, or stopped with SIGSTOP, during these.
+FAILOVER, FROZEN = FAULTS = ("failover", "frozen")
 WORKLOADS = {
     "batched": BATCHED,
     SUSTAINED: BATCHED,
@@ -59,10 +59,10 @@ WORKLOADS = {
     "read-back": dataclasses.replace(BATCHED, read_back=True),
     "zstd": dataclasses.replace(BATCHED, read_back=True, codec=ZSTD),
     "lz4": dataclasses.replace(BATCHED, read_back=True, codec=LZ4),
-    FAILOVER: Workload(rate=1000),
+    **dict.fromkeys(FAULTS, Workload(rate=1000)),
 }
 # The workloads that only some systems run.
-SYSTEMS_OF = {SUSTAINED: ("flotilla", "kafka"), FAILOVER: ("flotilla", "gateway", "kafka"),
+SYSTEMS_OF = {SUSTAINED: ("flotilla", "kafka"), **dict.fromkeys(FAULTS, ("flotilla", "gateway", "kafka")),
               **dict.fromkeys(("read-back", "zstd", "lz4"), ("gateway", "kafka"))}
 
 
@@ -106,6 +106,7 @@ ROWS = {
     "compressed-bytes": Row("JSON with zstd / lz4, fetched", "bytes per byte produced", False,
                             (Figure("zstd", "fetched_per_produced"), Figure("lz4", "fetched_per_produced"))),
     "failover": Row("Leader killed, longest wait", "s", False, (Figure(FAILOVER, "max_s"),)),
+    "frozen": Row("Leader frozen, longest wait", "s", False, (Figure(FROZEN, "max_s"),), Goal(2.5)),
 }
 
 
@@ -132,9 +133,9 @@ def schedule(rows: list[str], systems: list[str], rounds: int, sustained_rounds:
         return [Cell(number, workload, system) for system in runners[::1 if number % 2 else -1]]
 
     workloads = workloads_of(rows)
-    order = [(number, workload) for number in range(1, rounds + 1) for workload in workloads if workload not in (SUSTAINED, FAILOVER)]
+    order = [(number, workload) for number in range(1, rounds + 1) for workload in workloads if workload not in (SUSTAINED, *FAULTS)]
     order += [(number, SUSTAINED) for number in range(1, sustained_rounds + 1) if SUSTAINED in workloads]
-    order += [(number, FAILOVER) for number in range(1, rounds + 1) if FAILOVER in workloads]
+    order += [(number, fault) for fault in (FROZEN, FAILOVER) for number in range(1, rounds + 1) if fault in workloads]
     return [cell for number, workload in order for cell in turns(number, workload)]
 
 

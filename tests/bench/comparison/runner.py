@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator
 
 from comparison import machine
 from comparison.drivers import JVM_SYSTEMS, Drivers, Length, Outcome, Topic
-from comparison.plan import FAILOVER, REPLICAS, SUSTAINED, SYSTEMS, WORKLOADS, Cell, WarmUp
+from comparison.plan import FAILOVER, FAULTS, FROZEN, REPLICAS, SUSTAINED, SYSTEMS, WORKLOADS, Cell, WarmUp
 from comparison.requirements import space_needed
 from comparison.results import MACHINE, Results, Sample, number_text
 from nodes import wait_until
@@ -57,14 +57,17 @@ def error_text(error: BaseException) -> str:
     return text if len(text) <= 400 else f"{text[:200]} ... {text[-200:]}"
 
 
-def run_and_kill_leader(topic: Topic, length: Length) -> Outcome:
-    """The kill comes in the middle, so that the clients have connected."""
-    kill = threading.Timer(length.seconds / 2, os.kill, (topic.find_leader(), signal.SIGKILL))
-    kill.start()
+def run_and_fail_leader(topic: Topic, length: Length, freeze: bool) -> Outcome:
+    """The fault comes in the middle, so that the clients have connected. A frozen leader stays so until the run has ended."""
+    leader = topic.find_leader()
+    fault = threading.Timer(length.seconds / 2, os.kill, (leader, signal.SIGSTOP if freeze else signal.SIGKILL))
+    fault.start()
     try:
         return topic.run(length)
     finally:
-        kill.cancel()
+        fault.cancel()
+        if freeze:
+            os.kill(leader, signal.SIGCONT)
 
 
 def expected_bytes(cell: Cell, length: Length) -> float:
@@ -119,7 +122,8 @@ class Runner:
         if not systems:
             self._results.warm_up_s = 0
             return
-        workloads = dict.fromkeys({SUSTAINED: "batched", FAILOVER: "single"}.get(cell.workload, cell.workload) for cell in cells)
+        substitutes = {SUSTAINED: "batched", **dict.fromkeys(FAULTS, "single")}
+        workloads = dict.fromkeys(substitutes.get(cell.workload, cell.workload) for cell in cells)
         self._log(f"warming up the JVMs with {systems[0]} for up to {self._options.warm_up:g} s")
         began, warm_up, rising = time.monotonic(), WarmUp(), self._options.warm_up > 0
         while rising and time.monotonic() - began < self._options.warm_up:
@@ -170,7 +174,7 @@ class Runner:
         if cell.workload == SUSTAINED:
             length = Length(records=int(options.sustained_gb * 1e9 / workload.record_bytes))
             seconds_max += options.sustained_gb * 1e9 / SLOWEST_BYTES_PER_S
-        if cell.workload == FAILOVER:
+        if cell.workload in FAULTS:
             length, seconds_max = Length(seconds=max(options.seconds, 2)), seconds_max + FAILOVER_TIMEOUT_S
         with timeout(TIMEOUT_S + seconds_max), self._drivers.topic(cell.system, workload) as topic:
             if copies := cached_copies(cell):
@@ -179,7 +183,7 @@ class Runner:
             idle_pids = self._drivers.pids - {*topic.server_pids, *topic.client_pids}
             began, server_cpu, idle_cpu = time.monotonic(), machine.cpu_seconds(topic.server_pids), machine.cpu_seconds(idle_pids)
             client_cpu = machine.cpu_seconds(topic.client_pids)
-            outcome = run_and_kill_leader(topic, length) if cell.workload == FAILOVER else topic.run(length)
+            outcome = run_and_fail_leader(topic, length, cell.workload == FROZEN) if cell.workload in FAULTS else topic.run(length)
             server_cpu, idle_cpu = machine.cpu_seconds(topic.server_pids) - server_cpu, machine.cpu_seconds(idle_pids) - idle_cpu
             client_cpu = machine.cpu_seconds(topic.client_pids) - client_cpu
             idle_cores = idle_cpu / (time.monotonic() - began)

@@ -12,6 +12,7 @@ flotilla_test(
   client_test
   SOURCES client_test.cc
           cluster_view_test.cc
+          failure_detector_test.cc
           group_consumer_test.cc
           group_places_test.cc
           produce_clock_test.cc

@@ -11,8 +11,8 @@
 
 #include "client/gateway/http/api_methods.h"
 #include "client/gateway/http/cluster_authenticator.h"
-#include "client/gateway/http/errors.h"
 #include "client/gateway/http/console/link_authenticator.h"
+#include "client/gateway/http/errors.h"
 #include "client/gateway/http/router.h"
 #include "flotilla/v1/errors.pb.h"
 #include "flotilla/v1/security.pb.h"

@@ -6,8 +6,8 @@
 #include <string>
 #include <utility>
 
-#include "client/gateway/kafka/records/data_handlers.h"
 #include "client/gateway/kafka/limits.h"
+#include "client/gateway/kafka/records/data_handlers.h"
 #include "client/gateway/kafka/wire/record_formats.h"
 #include "client/gateway/schemas/schema_service.h"
 

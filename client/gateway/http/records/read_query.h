@@ -7,9 +7,9 @@
 #include <string>
 
 #include "client/cpp/record_cursor.h"
+#include "client/gateway/http/message.h"
 #include "client/gateway/http/records/cursor.h"
 #include "client/gateway/http/records/field_filter.h"
-#include "client/gateway/http/message.h"
 #include "client/gateway/http/records/record_parameters.h"
 #include "client/gateway/http/records/text_search.h"
 #include "client/schemas/record_codec.h"

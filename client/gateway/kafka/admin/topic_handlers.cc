@@ -6,10 +6,10 @@
 
 #include "client/cpp/client.h"
 #include "client/gateway/kafka/admin/admin_handlers.h"
-#include "client/gateway/kafka/ids.h"
-#include "client/gateway/kafka/groups/offsets_topic.h"
 #include "client/gateway/kafka/admin/topic_creation.h"
 #include "client/gateway/kafka/admin/topic_settings.h"
+#include "client/gateway/kafka/groups/offsets_topic.h"
+#include "client/gateway/kafka/ids.h"
 #include "client/gateway/kafka/wire/topic_messages.h"
 #include "flotilla/v1/admin.pb.h"
 

@@ -5,8 +5,8 @@
 #include <string>
 #include <vector>
 
-#include "client/gateway/kafka/context.h"
 #include "client/gateway/kafka/admin/topic_configs.h"
+#include "client/gateway/kafka/context.h"
 
 namespace flotilla::gateway::kafka {
 

@@ -9,10 +9,10 @@
 #include <utility>
 #include <vector>
 
+#include "client/gateway/kafka/admin/topic_creation.h"
 #include "client/gateway/kafka/groups/group_calls.h"
 #include "client/gateway/kafka/groups/group_fields.h"
 #include "client/gateway/kafka/handlers.h"
-#include "client/gateway/kafka/admin/topic_creation.h"
 #include "client/gateway/kafka/transactions/transaction_calls.h"
 #include "client/gateway/kafka/wire/offset_messages.h"
 #include "client/gateway/kafka/wire/transaction_messages.h"

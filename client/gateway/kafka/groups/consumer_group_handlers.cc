@@ -9,12 +9,12 @@
 #include <utility>
 #include <vector>
 
-#include "client/gateway/kafka/security/authorized_operations.h"
+#include "client/gateway/kafka/admin/topic_creation.h"
 #include "client/gateway/kafka/groups/group_calls.h"
 #include "client/gateway/kafka/groups/group_fields.h"
 #include "client/gateway/kafka/handlers.h"
 #include "client/gateway/kafka/ids.h"
-#include "client/gateway/kafka/admin/topic_creation.h"
+#include "client/gateway/kafka/security/authorized_operations.h"
 #include "client/gateway/kafka/wire/group_admin_messages.h"
 #include "client/gateway/kafka/wire/group_messages.h"
 #include "flotilla/v1/group.pb.h"

@@ -8,10 +8,10 @@
 #include <utility>
 #include <vector>
 
+#include "client/gateway/kafka/admin/topic_creation.h"
 #include "client/gateway/kafka/groups/group_calls.h"
 #include "client/gateway/kafka/groups/group_fields.h"
 #include "client/gateway/kafka/handlers.h"
-#include "client/gateway/kafka/admin/topic_creation.h"
 #include "client/gateway/kafka/wire/consumer_protocol.h"
 #include "client/gateway/kafka/wire/group_messages.h"
 #include "flotilla/v1/group.pb.h"

@@ -9,15 +9,15 @@
 #include <vector>
 
 #include "client/gateway/cluster/partition_reads.h"
-#include "client/gateway/kafka/records/data_handlers.h"
+#include "client/gateway/kafka/admin/topic_creation.h"
 #include "client/gateway/kafka/errors.h"
+#include "client/gateway/kafka/groups/offsets_topic.h"
+#include "client/gateway/kafka/limits.h"
+#include "client/gateway/kafka/records/data_handlers.h"
 #include "client/gateway/kafka/records/fetch_encoder.h"
 #include "client/gateway/kafka/records/fetch_plan.h"
 #include "client/gateway/kafka/records/fetch_read_ahead.h"
 #include "client/gateway/kafka/records/leader_epochs.h"
-#include "client/gateway/kafka/limits.h"
-#include "client/gateway/kafka/groups/offsets_topic.h"
-#include "client/gateway/kafka/admin/topic_creation.h"
 #include "client/gateway/kafka/wire/fetch_records.h"
 
 namespace flotilla::gateway::kafka {

@@ -3,8 +3,8 @@
 #include <span>
 #include <utility>
 
-#include "client/gateway/kafka/records/fetch_encoder.h"
 #include "client/gateway/kafka/limits.h"
+#include "client/gateway/kafka/records/fetch_encoder.h"
 
 namespace flotilla::gateway::kafka {
 

@@ -7,12 +7,12 @@
 #include <vector>
 
 #include "client/gateway/cluster/limits.h"
-#include "client/gateway/kafka/records/data_handlers.h"
+#include "client/gateway/kafka/admin/topic_creation.h"
 #include "client/gateway/kafka/errors.h"
+#include "client/gateway/kafka/groups/offsets_topic.h"
+#include "client/gateway/kafka/records/data_handlers.h"
 #include "client/gateway/kafka/records/leader_epochs.h"
 #include "client/gateway/kafka/records/offset_lookup.h"
-#include "client/gateway/kafka/groups/offsets_topic.h"
-#include "client/gateway/kafka/admin/topic_creation.h"
 #include "client/gateway/kafka/wire/fetch_records.h"
 #include "flotilla/v1/admin.pb.h"
 

@@ -8,13 +8,13 @@
 #include <vector>
 
 #include "client/gateway/cluster/limits.h"
+#include "client/gateway/kafka/admin/topic_creation.h"
+#include "client/gateway/kafka/errors.h"
+#include "client/gateway/kafka/groups/offsets_topic.h"
+#include "client/gateway/kafka/ids.h"
+#include "client/gateway/kafka/records/data_handlers.h"
 #include "client/gateway/kafka/security/acl_mapping.h"
 #include "client/gateway/kafka/security/authorized_operations.h"
-#include "client/gateway/kafka/records/data_handlers.h"
-#include "client/gateway/kafka/errors.h"
-#include "client/gateway/kafka/ids.h"
-#include "client/gateway/kafka/groups/offsets_topic.h"
-#include "client/gateway/kafka/admin/topic_creation.h"
 #include "client/gateway/kafka/wire/fetch_records.h"
 
 namespace flotilla::gateway::kafka {

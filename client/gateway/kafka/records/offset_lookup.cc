@@ -7,9 +7,9 @@
 #include <vector>
 
 #include "client/gateway/cluster/limits.h"
+#include "client/gateway/kafka/admin/topic_creation.h"
 #include "client/gateway/kafka/errors.h"
 #include "client/gateway/kafka/groups/offsets_topic.h"
-#include "client/gateway/kafka/admin/topic_creation.h"
 #include "flotilla/v1/consume.pb.h"
 
 namespace flotilla::gateway::kafka {

@@ -10,13 +10,13 @@
 #include <vector>
 
 #include "client/gateway/cluster/limits.h"
-#include "client/gateway/kafka/records/data_handlers.h"
-#include "client/gateway/kafka/errors.h"
-#include "client/gateway/kafka/limits.h"
-#include "client/gateway/kafka/groups/offsets_topic.h"
 #include "client/gateway/kafka/admin/topic_creation.h"
-#include "client/gateway/kafka/transactions/transaction_calls.h"
+#include "client/gateway/kafka/errors.h"
+#include "client/gateway/kafka/groups/offsets_topic.h"
+#include "client/gateway/kafka/limits.h"
+#include "client/gateway/kafka/records/data_handlers.h"
 #include "client/gateway/kafka/records/transcoding.h"
+#include "client/gateway/kafka/transactions/transaction_calls.h"
 #include "client/gateway/kafka/wire/produce_records.h"
 #include "client/gateway/schemas/validation.h"
 

@@ -9,11 +9,11 @@
 #include <vector>
 
 #include "client/cpp/client.h"
-#include "client/gateway/kafka/security/acl_mapping.h"
 #include "client/gateway/kafka/admin/admin_handlers.h"
-#include "client/gateway/kafka/security/authorized_operations.h"
 #include "client/gateway/kafka/errors.h"
 #include "client/gateway/kafka/handlers.h"
+#include "client/gateway/kafka/security/acl_mapping.h"
+#include "client/gateway/kafka/security/authorized_operations.h"
 
 namespace flotilla::gateway::kafka {
 namespace {

@@ -10,9 +10,9 @@
 #include <vector>
 
 #include "client/gateway/cluster/limits.h"
+#include "client/gateway/kafka/admin/topic_creation.h"
 #include "client/gateway/kafka/handlers.h"
 #include "client/gateway/kafka/limits.h"
-#include "client/gateway/kafka/admin/topic_creation.h"
 #include "client/gateway/kafka/transactions/transaction_calls.h"
 #include "client/gateway/kafka/wire/transaction_messages.h"
 #include "flotilla/v1/transaction.pb.h"
