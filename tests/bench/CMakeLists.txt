@@ -11,5 +11,3 @@ set_property(SOURCE raft_core_bench.cc raft_host_bench.cc PROPERTY COMPILE_OPTIO
 flotilla_binary(storage_bench SOURCES storage_bench.cc LIBRARIES flotilla_rocks)
 flotilla_binary(raft_core_bench SOURCES raft_core_bench.cc LIBRARIES flotilla_raft_core benchmark::benchmark)
 flotilla_binary(raft_host_bench SOURCES raft_host_bench.cc LIBRARIES flotilla_host_cluster benchmark::benchmark)
-flotilla_binary(coordination_load SOURCES coordination_load.cc LIBRARIES flotilla_client flotilla_messages absl::synchronization)
-flotilla_binary(http_load SOURCES http_load.cc LIBRARIES flotilla_client HEADERS none)
