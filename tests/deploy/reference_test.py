@@ -80,6 +80,10 @@ LIMITS = {
         "Grants of a user or role": "kGrantsMax",
         "Roles of a user": "kRolesMax",
         "API keys of a user": "kKeysMax",
+        "Identity providers": "kProvidersMax",
+        "Role mappings of a provider": "kRoleRulesMax",
+        "Required claim values of a provider": "kRequiredClaimsMax",
+        "Audiences of a provider, besides the first": "kOtherAudiencesMax",
     },
 }
 
