@@ -1,6 +1,6 @@
 """1,000 topics and 1,000 groups: the calls of a page do not grow with their number.
 
-It also prints how long each page takes to become usable, for tests/bench/README.md. Like a benchmark, it fails on no time.
+It also prints how long each page takes to become usable. Like a benchmark, it fails on no time.
 """
 import collections
 import concurrent.futures
