@@ -10,6 +10,7 @@ import confluent_kafka
 
 from backup_scene import clean_environment
 from gateway_scene import GatewayCluster
+from mirror_scene import described
 from nodes import Cluster, cli, spawn, wait_until
 from peer_cuts import PeerCuts
 from slow_link import SlowLink
@@ -41,7 +42,7 @@ class FailoverLoad(contextlib.ExitStack):
         self.gateway = self.cluster.add_gateway({"cluster": {"brokers": self.brokers}})
         self.gateway.start()
         self._cli(self.brokers, "mirror", "run", "--from", self.brokers, "--to", copy.addresses(), stdout=subprocess.DEVNULL)
-        wait_until("the copy exists", lambda: copy.nodes[0].client.place(TOPIC) == 0)
+        wait_until("the copy exists", lambda: described(copy.nodes[0].client, TOPIC))
         for name, brokers, options in (("consumer", self.brokers, []), ("group", self.brokers, ["--group", "readers"]),
                                        ("mirror", copy.addresses(), [])):
             output = self._cli(brokers, "consume", TOPIC, "--from", "start", *options, stdout=subprocess.PIPE).stdout

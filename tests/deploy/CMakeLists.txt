@@ -21,6 +21,6 @@ if(TARGET flotillad AND TARGET flotilla_cli)
     flotilla_python_test(upgrade_from_${commit}_test SCRIPT upgrade_test.py ARGUMENTS ${commit} LABEL upgrade TIMEOUT 3600
                          ENVIRONMENT ${programs})
   endforeach()
-  flotilla_python_test(upgrade_mixed_versions_test SCRIPT ../cluster/mixed_versions_test.py ARGUMENTS bd453d27 LABEL upgrade TIMEOUT 3600
+  flotilla_python_test(upgrade_mixed_versions_test SCRIPT ../cluster/maintenance/mixed_versions_test.py ARGUMENTS bd453d27 LABEL upgrade TIMEOUT 3600
                        ENVIRONMENT ${programs})
 endif()

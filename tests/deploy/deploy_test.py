@@ -235,13 +235,16 @@ class DeployTest(unittest.TestCase):
 
     def test_9ba_an_upgrade_that_would_cost_the_majority_is_refused(self):
         machine = self.machines[0]
+        machine.run("dpkg", "-i", "/var/tmp/flotilla.deb")  # whichever version another test has left
+        self.wait_until_healthy()
+        installed = machine.run("dpkg-query", "-W", "-f", "${db:Status-Status} ${Version}", "flotilla")
         main_pid = machine.run("systemctl", "show", "-P", "MainPID", "flotilla")
         self.machines[2].kill()
         self.unhealthy(self.nodes[0], "NODE_DEAD")
         with self.assertRaisesRegex(AssertionError, "(?s)exit status 1.*nothing is installed.*NODE_DEAD"):
             machine.run("dpkg", "-i", "/var/tmp/next.deb")
         self.assertEqual(machine.run("systemctl", "show", "-P", "MainPID", "flotilla"), main_pid)
-        self.assertEqual(machine.run("dpkg-query", "-W", "-f", "${db:Status-Status}", "flotilla"), "installed")
+        self.assertEqual(machine.run("dpkg-query", "-W", "-f", "${db:Status-Status} ${Version}", "flotilla"), installed)
         self.assertEqual(self.mode_of(1), "NODE_MODE_ACTIVE")
 
     def test_9ba_an_upgrade_that_a_power_cut_interrupts_still_undrains(self):

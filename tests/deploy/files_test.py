@@ -153,11 +153,11 @@ class MonitoringTest(unittest.TestCase):
             cls.families = set(re.findall(r"^# TYPE (\w+) ", daemon.metrics(), re.M))
         # reference_test.py compares this page with a running gateway.
         cls.families |= set(re.findall(r"`(flotilla_gateway_\w+)`", (DEPLOY / "docs/metrics.md").read_text()))
-        # tests/cluster/mirror_manual_test.py compares this page with a running mirror.
+        # tests/cluster/copies/mirror_manual_test.py compares this page with a running mirror.
         cls.families |= set(re.findall(r"`(flotilla_mirror_\w+)`", (DEPLOY / "docs/disaster-recovery.md").read_text()))
-        # tests/cluster/backup_manual_test.py compares this page with the file that a backup writes.
+        # tests/cluster/copies/backup_manual_test.py compares this page with the file that a backup writes.
         cls.families |= set(re.findall(r"`(flotilla_backup_\w+)`", (DEPLOY / "docs/backup.md").read_text()))
-        # The CLI cannot open a transaction. tests/cluster/isolation_test.py scrapes this one.
+        # The CLI cannot open a transaction. tests/cluster/records/isolation_test.py scrapes this one.
         cls.families.add("flotilla_partition_oldest_open_transaction_seconds")
 
     def test_alerts_name_metrics_that_exist(self):

@@ -3,8 +3,8 @@
 # /usr/bin/python3 and not the first one on the PATH: that one may not see Debian's gRPC.
 set(FLOTILLA_PYTHON /usr/bin/python3)
 set(FLOTILLA_PYTHON_STUBS ${CMAKE_CURRENT_BINARY_DIR}/python_stubs)
-# What tests import beside their own folder: the generated code, and the clients of the examples.
-set(FLOTILLA_PYTHON_PATH ${FLOTILLA_PYTHON_STUBS}:${PROJECT_SOURCE_DIR}/client/examples/python)
+# What tests import beside their own folder: the generated code, the clients of the examples, and the cluster tests' helpers.
+set(FLOTILLA_PYTHON_PATH ${FLOTILLA_PYTHON_STUBS}:${PROJECT_SOURCE_DIR}/client/examples/python:${PROJECT_SOURCE_DIR}/tests/cluster)
 
 file(GLOB public_protos CONFIGURE_DEPENDS ${FLOTILLA_PROTO_DIR}/flotilla/v1/*.proto)
 add_custom_command(

@@ -7,7 +7,7 @@
 //   ...
 //   Result<CompactedBatch> batch = DecodeCompacted(entry.payload);     // runs of records, with gaps between them
 //
-// Grammar: COMPACTION.md. Pure; any thread.
+// Grammar: README.md. Pure; any thread.
 #pragma once
 
 #include <cstdint>

@@ -1,4 +1,4 @@
-// Serialization of the types in compaction_state.h. Grammar: COMPACTION.md.
+// Serialization of the types in compaction_state.h. Grammar: README.md.
 #include <utility>
 
 #include "server/partition/compaction/compaction_state.h"

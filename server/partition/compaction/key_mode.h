@@ -4,7 +4,7 @@
 //
 // The leader writes a KeyChange when its topic has a newer `key_epoch` than the log, so a leader with stale metadata reverts none. From
 // that entry on, the keys of new records are indexed. The leader reads the keys of older records and writes them into the log as lists,
-// without values. The last list is the first entry of a compaction. Grammar: COMPACTION.md.
+// without values. The last list is the first entry of a compaction. Grammar: README.md.
 #pragma once
 
 #include <cstdint>

@@ -483,7 +483,7 @@ TEST_F(ServerTest, CountsByMethodAndCode) {
   EXPECT_EQ(produce->bytes_in, Records({"a"}).ByteSizeLong() + wrong.ByteSizeLong());
   EXPECT_GT(produce->bytes_out, 0U);
   uint64_t timed = 0;
-  for (const uint64_t count : produce->latency) timed += count;
+  for (const uint64_t count : produce->latency.counts) timed += count;
   EXPECT_EQ(timed, 2U);
 }
 

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "flotilla/v1/errors.pb.h"
+#include "server/errors/error_codec.h"
 #include "server/errors/refusal.h"
 
 namespace flotilla {

@@ -1,4 +1,4 @@
-// What logins store, and when it ends. tests/cluster/providers_test.py has the checks of a token.
+// What logins store, and when it ends. tests/cluster/security/providers_test.py has the checks of a token.
 #include "server/security/provider_users.h"
 
 #include <gmock/gmock.h>

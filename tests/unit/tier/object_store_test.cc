@@ -1,4 +1,4 @@
-// The directory store, and the text of S3's protocol. No test here sends a request: tests/cluster/backup_s3_test.py does.
+// The directory store, and the text of S3's protocol. No test here sends a request: tests/cluster/copies/backup_s3_test.py does.
 #include <gmock/gmock.h>
 
 #include <filesystem>

@@ -169,15 +169,17 @@ class ProvidersTest(ProviderScene):
         self.assertEqual(self.whoami(token), "corp/ann")
         self.assertTrue(self.explain(token)["detail"].startswith("readers;"))
 
-    def test_a_token_file_may_be_saved_in_any_way(self):
+    def test_a_token_file_works_as_it_is_saved_or_its_error_names_the_cause(self):
         self.assert_ends(self.add())
         token = self.provider.token("ann")
-        self.assertEqual(self.whoami(f"\ufeff {token}\r\n\r\n"), "corp/ann")
+        for saved in (token, f"{token}\n", f"{token}\r", f"\t{token} \n", f"\ufeff {token}\r\n\r\n"):
+            self.assertEqual(self.whoami(saved), "corp/ann", repr(saved.replace(token, "TOKEN")))
         self.assertEqual(self.do("--token-file - auth whoami", self.secured.anonymous, typed=token + "\n"), "corp/ann\n")
         who = self.bearing("")
         self.assert_ends(self.attempt("auth whoami", who), EXIT_USAGE, "is empty")
-        (self.folder / "token").write_text(token, encoding="utf-16")
-        self.assert_ends(self.attempt("auth whoami", who), EXIT_USAGE, "UTF-16")
+        for encoding in ("utf-16", "utf-16-le", "utf-16-be"):
+            (self.folder / "token").write_text(token, encoding=encoding)
+            self.assert_ends(self.attempt("auth whoami", who), EXIT_USAGE, "UTF-16")
         self.assert_ends(self.attempt("auth whoami", self.secured.by_key(token)), EXIT_DENIED, "--token-file")
         for pasted in (f"Bearer {token}", f'"{token}"', token[:80] + "\n" + token[80:], json.dumps({"access_token": token})):
             self.assert_ends(self.attempt("auth whoami", self.bearing(pasted)), EXIT_DENIED, "give only the")

@@ -15,7 +15,7 @@ from nodes import PATIENCE_S, Cluster, wait_until
 from scene import main
 from secured import run_cli, said
 
-MANUAL = pathlib.Path(__file__).resolve().parents[2] / "deploy/docs/moving-from-kafka.md"
+MANUAL = pathlib.Path(__file__).resolve().parents[3] / "deploy/docs/moving-from-kafka.md"
 PASSWORD = "correct horse"
 
 

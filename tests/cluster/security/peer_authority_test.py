@@ -10,7 +10,7 @@ from scene import ClusterTest, main
 from secured import run_cli, said
 from tls_test import Certificates
 
-PRERM = pathlib.Path(__file__).resolve().parents[2] / "deploy/debian/flotilla.prerm"
+PRERM = pathlib.Path(__file__).resolve().parents[3] / "deploy/debian/flotilla.prerm"
 
 
 class PeerAuthorityTest(ClusterTest):

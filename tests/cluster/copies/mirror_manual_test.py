@@ -11,7 +11,7 @@ from mirror_scene import MirrorScene, RunningCommand, commit, committed
 from nodes import cli, wait_until
 from scene import main
 
-DEPLOY = pathlib.Path(__file__).resolve().parents[2] / "deploy"
+DEPLOY = pathlib.Path(__file__).resolve().parents[3] / "deploy"
 MANUAL = (DEPLOY / "docs/disaster-recovery.md").read_text()
 SHELL = """
 set -e -o pipefail

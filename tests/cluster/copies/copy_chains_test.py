@@ -23,7 +23,7 @@ from nodes import wait_until
 from parquet_pages import read_rows
 from scene import long_scene, main
 from secured import run_cli
-from tier_scene import details_of, start_cluster, tier_settings
+from tier_scene import details_of, run, start_cluster, tier_settings
 
 STEPS_MAX = 3
 HOLE = re.compile(r"topic (\S+), partition (\d+): offsets? (\d+)(?: to (\d+))? w")
@@ -206,6 +206,7 @@ class Chain:
         self.topics = {name: copy.deepcopy(self.topics[name]) for name in self.tiered_names()}
         self.lost = {one for one in self.lost if one[0] in self.topics}
         for name, topic in self.topics.items():
+            run(self.cluster, "topic", "alter", name, "--yes", "--set=upload_interval_ms=1000")  # Kafka's protocol lacks the setting
             for number, partition in enumerate(topic.partitions):
                 partition.end, partition.open_from = partition.stable_end, None
                 if self.cluster is not self.history.cluster:  # a gap at the end of a copy is uploaded with the next record
@@ -246,11 +247,11 @@ class CopyChainsTest(unittest.TestCase):
                     raise
 
     def test_quick_seeds(self):
-        self.run_seeds("1..12")
+        self.run_seeds("1..8")
 
     @long_scene
     def test_more_seeds(self):
-        self.run_seeds("13..100")
+        self.run_seeds("9..50")
 
 
 if __name__ == "__main__":

@@ -17,7 +17,7 @@ from nodes import PATIENCE_S, cli, spawn, wait_until
 from open_transactions import TransactionalProducer
 from scene import main
 
-DOCS = pathlib.Path(__file__).resolve().parents[2] / "client/docs"
+DOCS = pathlib.Path(__file__).resolve().parents[3] / "client/docs"
 MANUAL = (DOCS / "queues.md").read_text() + (DOCS / "queue-patterns.md").read_text()
 # Writes its pid to the file `started`, and waits for the file `go`.
 HELD = "echo $$ > started; until [ -e go ]; do sleep 0.05; done"

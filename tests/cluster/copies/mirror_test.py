@@ -23,7 +23,7 @@ from ports import free_ports
 from scene import long_scene, main
 from secured import Secured, run_cli, said
 
-MANUAL = pathlib.Path(__file__).parents[2] / "deploy/docs/disaster-recovery.md"
+MANUAL = pathlib.Path(__file__).parents[3] / "deploy/docs/disaster-recovery.md"
 
 
 class TwoSites(MirrorScene):

@@ -11,7 +11,7 @@ import unittest
 from nodes import PATIENCE_S, Cluster, cli, wait_until
 from scene import main
 
-DEPLOY = pathlib.Path(__file__).resolve().parents[2] / "deploy"
+DEPLOY = pathlib.Path(__file__).resolve().parents[3] / "deploy"
 # The Kubernetes API is one file.
 CHART_SCRIPT = """
 plan() { jq -r "$1" ./plan; }

@@ -16,7 +16,7 @@ from scene import main
 from scram import prove
 from secured import said
 
-MANUAL = pathlib.Path(__file__).resolve().parents[2] / "deploy/docs/gateway-security.md"
+MANUAL = pathlib.Path(__file__).resolve().parents[3] / "deploy/docs/gateway-security.md"
 PASSWORD = "correct horse"
 MECHANISMS = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"]
 CLUSTER_AUTHORIZATION_FAILED, UNSUPPORTED_SASL_MECHANISM, ILLEGAL_SASL_STATE, INVALID_REQUEST, SASL_FAILED = 31, 33, 34, 42, 58

@@ -86,6 +86,9 @@ class HttpDecodingTest(SchemaScene):
         self.write_orders("Ada")
         records = json_lines(self.get("records?decode=true").body)
         self.assertEqual(["value_error" in record for record in records], [True, True, True, False])
+        for record, raw, cause in zip(records, json_lines(self.get("records").body), ("more than", "nested", "99999")):
+            self.assertEqual(record["value"], raw["value"])
+            self.assertIn(cause, record["value_error"])
 
     def test_json_is_encoded_by_a_subject(self):
         key_id = self.register(f"{self.topic}-key", {"schema": '"long"'})

@@ -9,7 +9,7 @@ from access_scene import AccessScene
 from nodes import cli
 from scene import main
 
-MANUAL = pathlib.Path(__file__).resolve().parents[2] / "deploy/docs/security.md"
+MANUAL = pathlib.Path(__file__).resolve().parents[3] / "deploy/docs/security.md"
 
 
 class AccessManualTest(AccessScene):

@@ -11,7 +11,7 @@ from nodes import Cluster, cli
 from scene import main
 from secured import run_cli, said
 
-MANUAL = pathlib.Path(__file__).resolve().parents[2] / "deploy/docs/backup.md"
+MANUAL = pathlib.Path(__file__).resolve().parents[3] / "deploy/docs/backup.md"
 
 
 class BackupManualTest(AccessScene):
