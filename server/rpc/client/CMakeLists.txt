@@ -12,4 +12,4 @@ flotilla_library(
           port_probe.cc produce_stream.cc reflection_call.cc unary_calls.cc
   HEADERS messages
   PUBLIC flotilla_client_codec flotilla_port_guard
-  PRIVATE flotilla_server_port flotilla_grpc_status flotilla_grpc_base flotilla_standard gRPC::grpc++)
+  PRIVATE flotilla_methods flotilla_server_port flotilla_grpc_status flotilla_grpc_base flotilla_standard gRPC::grpc++)
