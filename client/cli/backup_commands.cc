@@ -90,7 +90,8 @@ client::Error BackupDamageError(const copy::BackupVerification& result) {
 
 int EndWithBackup(Session& session, const copy::BackupSummary& summary) {
   const bool has_losses = !copy::AccountOf(summary.holes, {}).Losses().empty();
-  const std::string cause = has_losses ? ", as its cluster is (`flotilla mirror resolve --accept` accepts holes for later backups)" : "";
+  const std::string cause =
+      has_losses ? ", as its cluster is (`flotilla mirror resolve --accept` accepts the holes of a copy for later backups)" : "";
   return EndWithAccount(session, copy::AccountOf(summary.holes, summary.unavailable),
                         {.summary = "backup " + summary.id + " is incomplete" + cause, .exit_code = kExitPartial});
 }

@@ -68,6 +68,11 @@ bool IsLoss(const v1::CopyHole& hole) {
          hole.kind() == v1::COPY_HOLE_KIND_NOT_REPRESENTABLE || hole.kind() == v1::COPY_HOLE_KIND_OPEN_TRANSACTION;
 }
 
+bool IsUnfinishedRestore(const v1::Topic& topic) {
+  return topic.copy().origin().kind() == v1::COPY_ORIGIN_KIND_BACKUP && !topic.copy().has_promotion() &&
+         topic.mode() != v1::TOPIC_MODE_WRITABLE;
+}
+
 bool InheritHoles(const std::vector<v1::CopyHole>& of_source, v1::CopyInfo* info) {
   bool changed = false;
   for (const v1::CopyHole& hole : of_source) {
@@ -98,6 +103,10 @@ bool AddHole(const v1::CopyHole& hole, v1::CopyInfo* info) {
 std::string DescribeHole(const v1::CopyHole& hole) {
   const std::string where = hole.partition() < 0 ? "" : "partition " + std::to_string(hole.partition()) + ": ";
   const bool has_range = hole.first_offset() < hole.end_offset();
+  if (IsUnknownLoss(hole)) {
+    return where.empty() ? "an unknown number of records is missing, as in an unfinished restore"
+                         : where + "its folder is missing in the object store";
+  }
   switch (hole.kind()) {
     case v1::COPY_HOLE_KIND_TRIMMED:
       return where + HoleOffsetsWere(hole) + " trimmed before " + (hole.end_offset() - hole.first_offset() == 1 ? "it was" : "they were") +
@@ -112,7 +121,8 @@ std::string DescribeHole(const v1::CopyHole& hole) {
     case v1::COPY_HOLE_KIND_MISSING: return where + HoleOffsetsWere(hole) + " in no file";
     case v1::COPY_HOLE_KIND_DAMAGED: return where + HoleOffsetsWere(hole) + " in a damaged file";
     case v1::COPY_HOLE_KIND_NOT_REPRESENTABLE:
-      return where + HoleOffsetsWere(hole) + " not representable: a record has at most 1,000 headers, named in UTF-8 without NUL";
+      return where + HoleOffsetsWere(hole) +
+             " not representable: a record has at most 8 MiB when compressed, and 1,000 headers, named in UTF-8 without NUL";
     case v1::COPY_HOLE_KIND_OPEN_TRANSACTION: return where + HoleOffsetsWere(hole) + " behind an open transaction";
     default: return where + "a hole of a kind that this version does not know (" + std::to_string(hole.kind()) + ")";
   }

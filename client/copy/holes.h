@@ -16,6 +16,11 @@ bool IsLoss(const v1::CopyHole& hole);
 // A copy can pass it as a gap.
 inline bool IsSkippable(const v1::CopyHole& hole) { return IsLoss(hole) || hole.kind() == v1::COPY_HOLE_KIND_TRIMMED; }
 
+bool IsUnfinishedRestore(const v1::Topic& topic);
+// MISSING, of unknown extent. Partition -1 is the whole topic.
+inline v1::CopyHole UnknownLoss(int32_t partition) { return MakeHole(v1::COPY_HOLE_KIND_MISSING, partition, 0, 0); }
+inline bool IsUnknownLoss(const v1::CopyHole& hole) { return hole.kind() == v1::COPY_HOLE_KIND_MISSING && hole.offset_count() == 0; }
+
 // Adds those holes of the source that a copy of it has too. Returns whether `info` changed.
 bool InheritHoles(const std::vector<v1::CopyHole>& of_source, v1::CopyInfo* info);
 

@@ -34,7 +34,7 @@ auto PartitionObjects::Read(const ObjectId& object, objects::ByteRange range, co
     const Result<Bytes> bytes = store_->GetRange(folder_ + FileName(object), range);
     if (objects::FailureOf(bytes.status()) == objects::Failure::kNotFound) {
       FLOTILLA_RETURN_IF_ERROR(CheckMarkerExists(*store_, folder_));
-      return Damaged(object, "is missing");
+      return Damaged(object, "is missing").With("missing", "true");
     }
     if (!bytes.ok()) return objects::FailureOf(bytes.status()) ? bytes.status() : Damaged(object, "is unreadable");
     auto decoded = decode(*bytes);

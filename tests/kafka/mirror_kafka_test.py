@@ -2,6 +2,7 @@
 import json
 import os
 import pathlib
+import random
 import re
 import socket
 import subprocess
@@ -208,6 +209,17 @@ class MirrorFromKafkaTest(EngineScene):
         said(self.mirror(*run))
         said(self.mirror("verify", "--topics", "names"))
         self.assertEqual(self.client.values("names"), [b"first", b"between", b"last"])
+
+    def test_a_record_that_is_too_large_even_when_compressed_is_a_hole(self):
+        limit = str(20 << 20)
+        self.kafka.create_topic("large", config={"max.message.bytes": limit})
+        producer, fitting = self.kafka_producer({"message.max.bytes": limit}), bytes(9 << 20)
+        for value in (fitting, random.Random(1).randbytes(9 << 20), b"last"):
+            producer.produce("large", value)
+            self.assertEqual(producer.flush(ENGINE_TIMEOUT_S), 0)
+        done = self.mirror("run", "--topics", "large", "--until-end", "--skip-holes")
+        self.assertIn("offset 1 was not representable", done.stdout + done.stderr)
+        self.assertEqual((done.returncode, self.client.values("large")), (UNHEALTHY, [fitting, b"last"]))
 
     def test_a_timestamp_before_1970_is_kept(self):
         self.kafka.create_topic("early")

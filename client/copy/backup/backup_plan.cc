@@ -47,6 +47,10 @@ std::string WhyFullBackup(const backup::v1::Topic& base, const LiveTopic& live) 
     const std::string partition = "partition " + std::to_string(index);
     if (before.recovery_time_ms() != live.recovery_time_ms[i]) return partition + " had an unsafe recovery";
     if (before.end_offset() > live.offsets[i].high_watermark) return partition + " ends before the previous backup of it";
+    const auto is_lacking = [&](const v1::CopyHole& hole) {
+      return IsLoss(hole) && hole.partition() == index && hole.end_offset() > live.offsets[i].log_start_offset;
+    };
+    if (std::ranges::any_of(base.holes(), is_lacking)) return partition + " lacks records in the previous backup";
   }
   return "";
 }
@@ -59,6 +63,7 @@ backup::v1::Topic StartTopicBackup(const backup::v1::Topic* base, const LiveTopi
   topic.mutable_config()->insert(live.topic.config.begin(), live.topic.config.end());
   topic.mutable_inherited_config()->Assign(live.topic.inherited_config.begin(), live.topic.inherited_config.end());
   topic.mutable_copy_holes()->Assign(live.topic.holes.begin(), live.topic.holes.end());
+  topic.mutable_copy_holes()->Add(live.topic.pending_holes.begin(), live.topic.pending_holes.end());
   for (int32_t index = 0; index < live.topic.partition_count; ++index) {
     const auto i = static_cast<size_t>(index);
     const int64_t log_start = live.offsets[i].log_start_offset;

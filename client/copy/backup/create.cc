@@ -484,6 +484,7 @@ class BackupCreator {
       const Result<std::optional<JobRunner::Stopped>> stopped = runner.Run();
       if (!stopped.ok() && RemoveLeaderlessJobs(runner)) continue;
       if (!stopped.ok()) {
+        if (runner.HasErrors()) return stopped.error();
         return BackupError(stopped.error().code(), stopped.error().reason(),
                            std::string(stopped.error().message()) + "\na backup waits for open transactions: `flotilla transaction list`");
       }
@@ -508,6 +509,15 @@ class BackupCreator {
     const v1::CopyHole& hole = stopped.progress.hole;
     if (stopped.progress.state == JobState::kHole && hole.kind() == v1::COPY_HOLE_KIND_TRIMMED) {
       SkipTrimmed(runner, topic, stopped.job, hole.end_offset());
+      return {};
+    }
+    if (stopped.progress.state == JobState::kHole && IsLoss(hole)) {
+      Job job = stopped.job;
+      job.skip_from_offset = hole.first_offset();
+      job.skip_to_offset = std::min(hole.end_offset(), *job.stop_offset);
+      job.check.reset();
+      *topic.entry.add_holes() = MakeHole(hole.kind(), job.from.partition, job.skip_from_offset, job.skip_to_offset, clock_.WallMillis());
+      runner.Start(job, job.skip_from_offset);
       return {};
     }
     runner.RemoveIf([&key](const ReadFrom& from) { return from.topic == key; });

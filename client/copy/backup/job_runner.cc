@@ -43,6 +43,10 @@ bool JobRunner::RemoveIf(const std::function<bool(const ReadFrom&)>& matches) {
   return true;
 }
 
+bool JobRunner::HasErrors() const {
+  return std::ranges::any_of(jobs_, [this](const auto& running) { return !engine_.Progress(running.first).error.ok(); });
+}
+
 Result<std::optional<JobRunner::Stopped>> JobRunner::Run() {
   for (const MonotonicTime until = clock_.Now() + kJobCheckInterval; clock_.Now() < until;) engine_.Step();
   std::optional<Stopped> stopped;

@@ -52,6 +52,8 @@ class JobRunner {
   // Returns whether it had such a job. Then the wait for progress starts again.
   bool RemoveIf(const std::function<bool(const ReadFrom&)>& matches);
   bool done() const { return jobs_.empty(); }
+  // Whether a job is retrying after an error.
+  bool HasErrors() const;
 
   // Copies for a few milliseconds. Forgets the jobs that are done, and returns and forgets one that has stopped.
   // TIMED_OUT names the partitions that wait.

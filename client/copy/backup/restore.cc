@@ -29,11 +29,6 @@ struct TopicRestore {
   bool promoted() const { return topic->copy().has_promotion(); }
 };
 
-bool IsUnfinishedRestore(const v1::Topic& topic) {
-  return topic.copy().origin().kind() == v1::COPY_ORIGIN_KIND_BACKUP && !topic.copy().has_promotion() &&
-         topic.mode() != v1::TOPIC_MODE_WRITABLE;
-}
-
 // The topic as in the backup, except that the settings in `suspended` have no limit.
 SourceTopic RestoredTopicLike(const TopicRestore& restore, const std::map<std::string, std::string>& suspended) {
   SourceTopic like{.key = {.name = restore.name, .id = restore.stored->topic_id()},
@@ -91,10 +86,10 @@ class BackupRestorer {
   }
 
   bool IsBeingRestored(const BackupSummary& summary) const {
-    return std::any_of(summary.topics.begin(), summary.topics.end(), [&](const TopicKey& key) {
-      const auto found = existing_.find(TargetName(key.name));
-      return MatchesAny(options_.topics, key.name) && found != existing_.end() && IsUnfinishedRestore(found->second) &&
-             found->second.copy().origin().backup_id() == summary.id;
+    return std::ranges::any_of(existing_, [&](const auto& existing) {
+      const v1::CopyOrigin& origin = existing.second.copy().origin();
+      return IsUnfinishedRestore(existing.second) && origin.backup_id() == summary.id && MatchesAny(options_.topics, origin.topic_name()) &&
+             (existing.first == TargetName(origin.topic_name()) || (options_.open_tier && options_.new_name.empty()));
     });
   }
 
@@ -137,7 +132,7 @@ class BackupRestorer {
     return {};
   }
 
-  // The store may have newer records, partitions and settings of a topic.
+  // The store may have newer records, partitions and settings of a topic, and a newer name.
   Error ReadTier() {
     if (!options_.open_tier) return {};
     FLOTILLA_ASSIGN_OR_RETURN_ERROR(tier_, options_.open_tier(manifest_.cluster_id()));
@@ -152,6 +147,10 @@ class BackupRestorer {
         continue;
       }
       const StoredTopic& stored = catalog->topics.at(topic.key.name);
+      if (options_.new_name.empty() && restore->name != topic.key.name) {
+        observer_.on_notice("topic " + restore->name + " was deleted after the backup, and is restored as " + topic.key.name);
+        restore->name = topic.key.name;
+      }
       for (const std::string& loss : stored.losses) report_.account.AddLoss("topic " + restore->name + ", " + loss);
       restore->tiered = topic;
       restore->ends.resize(std::max(restore->ends.size(), stored.partitions.size()));
@@ -163,6 +162,11 @@ class BackupRestorer {
       auto& config = *manifest_.mutable_topics(static_cast<int>(restore - topics_.begin()))->mutable_config();
       for (const auto& [name, value] : stored.description.settings)
         config[name] = is_newer || !config.contains(name) ? value : config[name];
+    }
+    for (const TopicRestore& restore : topics_) {
+      const auto& config = restore.stored->config();
+      if (restore.tiered || !config.contains("tiering") || config.at("tiering") == "off") continue;
+      report_.account.AddLoss("topic " + restore.name + ": the store has nothing of it; unless it was deleted, its newer records are lost");
     }
     return {};
   }
@@ -252,8 +256,9 @@ class BackupRestorer {
     CopiedQueueTopics copied;
     bool has_dead_letter_topic = false;
     for (const TopicRestore& restore : topics_) {
-      copied[restore.stored->name()] = {
-          .new_name = options_.new_name, .end_offsets = restore.ends, .promoted = restore.topic && !restore.is_copy()};
+      copied[restore.stored->name()] = {.new_name = restore.name == restore.stored->name() ? options_.new_name : restore.name,
+                                        .end_offsets = restore.ends,
+                                        .promoted = restore.topic && !restore.is_copy()};
       has_dead_letter_topic = has_dead_letter_topic || restore.stored->config().contains(kDeadLettersOfConfig);
     }
     auto queues = ReadStoredQueues(store_, manifest_, copied, options_.new_name.empty() ? TopicScope(options_.topics) : TopicScope());
@@ -366,7 +371,8 @@ class BackupRestorer {
   // Also those that an earlier run has found.
   void ReportHoles(const TopicRestore& restore) {
     const v1::CopyInfo info = restore.topic ? restore.topic->copy() : NewCopyInfo(restore);
-    for (const v1::CopyHole& hole : info.holes()) report_.account.AddHole(restore.stored->name(), hole);
+    for (const v1::CopyHole& hole : info.holes())
+      report_.account.AddHole(options_.new_name.empty() ? restore.name : restore.stored->name(), hole);
   }
 
   // All offsets of the backup, not only those of the records that this run has added.

@@ -105,7 +105,8 @@ Result<int64_t> ExportRecords(Source& source, const std::vector<SourceTopic>& to
     if (!offsets.ok()) return offsets.error().Prefixed("topic " + name);
     const auto firsts = options.since_ms ? source.OffsetsAtTime(topic, *options.since_ms) : std::vector<int64_t>(offsets->size());
     if (!firsts.ok()) return firsts.error().Prefixed("topic " + name);
-    for (const v1::CopyHole& hole : topic.holes) account.AddHole(name, hole);
+    for (const v1::CopyHole& hole : topic.holes) account.AddHole(name, hole, IsUnknownLoss(hole) ? source.PlaceOf(topic.key, hole) : "");
+    for (const v1::CopyHole& hole : topic.pending_holes) account.AddHole(name, hole);
     for (size_t i = 0; i < std::min(offsets->size(), firsts->size()); ++i) {
       const auto partition = static_cast<int32_t>(i);
       const auto [log_start, stable, end] = (*offsets)[i];

@@ -48,6 +48,9 @@ std::optional<v1::CopyHole> HoleOfReadError(const Error& error, int32_t partitio
   } else if (out_of_range && high_watermark && offset > *high_watermark) {
     hole.set_kind(v1::COPY_HOLE_KIND_DIVERGED);
     hole.set_first_offset(*high_watermark);
+  } else if (const auto end = OffsetInError(error, "end_offset"); error.reason() == "OBJECT_DAMAGED" && end > offset) {
+    hole.set_kind(error.Metadata("missing") == "true" ? v1::COPY_HOLE_KIND_MISSING : v1::COPY_HOLE_KIND_DAMAGED);
+    hole.set_end_offset(*end);
   } else {
     return std::nullopt;
   }
@@ -284,7 +287,7 @@ class FlotillaReader final : public Reader {
       const Error error = Error::From(event.partition_error().error());
       const std::optional<int64_t> reached = error.reason() == "OFFSET_OUT_OF_RANGE" ? OffsetInError(error, "offset") : std::nullopt;
       if (reached > failed.offset) SkipTo(id, *reached);
-      // A record that was trimmed, or that lies before a removed tombstone, cannot be read again.
+      // A record that was trimmed or lost, or that lies before a removed tombstone, cannot be read again.
       if (const RecordMark* last = failed.last_record()) {
         const std::optional<v1::CopyHole> hole = HoleOfReadError(error, failed.from.partition, last->offset);
         if (hole && hole->kind() != v1::COPY_HOLE_KIND_DIVERGED) failed.from.check->last_record.reset();

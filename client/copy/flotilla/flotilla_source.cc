@@ -8,6 +8,7 @@
 #include "client/copy/flotilla/flotilla_calls.h"
 #include "client/copy/flotilla/flotilla_queues.h"
 #include "client/copy/flotilla/flotilla_reader.h"
+#include "client/copy/holes.h"
 #include "client/copy/patterns.h"
 #include "flotilla/v1/admin.pb.h"
 #include "flotilla/v1/group.pb.h"
@@ -42,6 +43,7 @@ class FlotillaSource final : public Source {
                         .replication_factor = topic.replication_factor(),
                         .config = *std::move(settings),
                         .holes = {topic.copy().holes().begin(), topic.copy().holes().end()}});
+      if (IsUnfinishedRestore(topic)) topics.back().pending_holes.push_back(UnknownLoss(-1));
       for (const auto& [name, value] : topics.back().config) {
         if (!topic.config().contains(name)) topics.back().inherited_config.push_back(name);
       }

@@ -7,9 +7,11 @@
 #include <utility>
 #include <vector>
 
+#include "client/copy/flotilla/copy_requests.h"
 #include "client/copy/holes.h"
 #include "client/copy/kafka/kafka_client.h"
 #include "client/copy/kafka/kafka_records.h"
+#include "storage/base/limits.h"
 #include "storage/base/utf8.h"
 
 namespace flotilla::copy {
@@ -64,6 +66,13 @@ std::optional<KafkaRecord> RecordOfKafkaMessage(const rd_kafka_message_t& messag
   }
   if (!AreHeaderNamesWhole(headers, record.headers)) return std::nullopt;
   return record;
+}
+
+// A large record may fit once it is compressed.
+bool FitsSink(const KafkaRecord& record) {
+  size_t bytes = record.key.value_or("").size() + record.value.value_or("").size();
+  for (const client::HeaderView& header : record.headers) bytes += header.key.size() + header.value.size();
+  return bytes < limits::kEntryPayloadBytesMax / 2 || EncodeCopyRequests({}, ChunkOfKafkaRecords(record.offset, {record}, {}), 0).ok();
 }
 
 class KafkaReader final : public Reader {
@@ -190,7 +199,7 @@ class KafkaReader final : public Reader {
     std::vector<KafkaRecord>& records = received_[id];
     if (message->offset < (records.empty() ? cursor.offset : records.back().offset + 1)) return 0;
     std::optional<KafkaRecord> record = RecordOfKafkaMessage(*message);
-    if (!record) return StopBefore(id, message->offset), 0;
+    if (!record || !FitsSink(*record)) return StopBefore(id, message->offset), 0;
     size_t bytes = message->key_len + message->len;
     for (const client::HeaderView& header : record->headers) bytes += header.key.size() + header.value.size();
     records.push_back(*std::move(record));

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <deque>
+#include <iterator>
 #include <map>
 #include <memory>
 #include <utility>
@@ -78,8 +79,12 @@ class SiteComparer {
       if (!hole.accepted()) topic.add_differences(DescribeHole(hole));
     }
     FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::optional<TopicStatus> report, link_.sink_site.ReadReport(*pair.sink));
-    for (int i = 0; report && action == TopicAction::kCopy && i < report->pending_holes_size(); ++i) {
-      if (!IsAccepted(info, report->pending_holes(i))) topic.add_differences(DescribeHole(report->pending_holes(i)));
+    std::vector<v1::CopyHole> pending = pair.source.pending_holes;
+    if (report && action == TopicAction::kCopy) {
+      std::ranges::remove_copy_if(report->pending_holes(), std::back_inserter(pending), IsUnknownLoss);
+    }
+    for (const v1::CopyHole& hole : pending) {
+      if (!IsAccepted(info, hole)) topic.add_differences(DescribeHole(hole));
     }
     if (action == TopicAction::kPromoted) {
       FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::string writes, DescribeWritesAtSource(link_, pair));

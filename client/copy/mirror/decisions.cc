@@ -182,14 +182,14 @@ void AcceptHoles(v1::CopyInfo* info) {
 bool IsAccepted(const v1::CopyInfo& info, const v1::CopyHole& loss) {
   return std::ranges::any_of(info.holes(), [&loss](const v1::CopyHole& hole) {
     return hole.accepted() && IsLoss(hole) && hole.partition() == loss.partition() && hole.first_offset() <= loss.first_offset() &&
-           loss.end_offset() <= hole.end_offset();
+           loss.end_offset() <= hole.end_offset() && IsUnknownLoss(hole) == IsUnknownLoss(loss);
   });
 }
 
 std::string PendingText(const std::string& topic, const v1::CopyHole& loss, const std::string& place) {
   return DescribeHole(loss) + (place.empty() ? "" : ": " + place + "; the partition continues once the file is restored") +
          "; `flotilla mirror resolve --to DESTINATION --topics " + topic +
-         " --accept` skips these offsets, and `mirror run --skip-holes` all such";
+         (IsUnknownLoss(loss) ? " --accept` accepts the loss" : " --accept` skips these offsets, and `mirror run --skip-holes` all such");
 }
 
 std::vector<v1::CopyHole> HolesToInherit(const TopicPair& pair) {

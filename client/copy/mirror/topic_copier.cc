@@ -51,6 +51,7 @@ Error TopicCopier::Round(const SourceTopic& source, const std::vector<v1::CopyHo
   latest_is_of_this_round_ = false;
   read_since_is_of_this_round_ = false;
   inherited_config_ = source.inherited_config;
+  pending_at_source_ = source.pending_holes;
   if (listed.mode_version() >= topic_.mode_version()) topic_ = listed;
   ReadProgress();
   Error failure;
@@ -110,6 +111,9 @@ std::vector<v1::CopyHole> TopicCopier::PendingHoles() const {
   std::vector<v1::CopyHole> holes;
   for (const PartitionJob& job : jobs_) {
     if (job.pending) holes.push_back(*job.pending);
+  }
+  for (const v1::CopyHole& hole : pending_at_source_) {
+    if (!IsAccepted(topic_.copy(), hole)) holes.push_back(hole);
   }
   return holes;
 }

@@ -85,6 +85,7 @@ class TopicCopier {
   bool read_since_is_of_this_round_ = false;
 
   std::vector<PartitionJob> jobs_;
+  std::vector<v1::CopyHole> pending_at_source_;
   ByPartition ends_;
   ByPartition last_append_times_ms_;
   ByPartition harmless_recovery_times_ms_;

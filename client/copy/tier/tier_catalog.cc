@@ -63,6 +63,9 @@ Account TierCatalog::AccountOfListing(const std::vector<std::string>& patterns) 
   Account account = NewAccount(patterns);
   for (const std::string& name : Select(patterns)) {
     const std::vector<StoredLog>& logs = topics.at(name).partitions;
+    for (const v1::CopyHole& hole : topics.at(name).missing_folders) {
+      account.AddHole(name, hole, logs[static_cast<size_t>(hole.partition())].folder);
+    }
     for (size_t i = 0; i < logs.size(); ++i) {
       for (const auto& [first, end] : logs[i].lost) {
         account.AddHole(name, MakeHole(v1::COPY_HOLE_KIND_MISSING, static_cast<int32_t>(i), SignedOffset(first), SignedOffset(end)),
@@ -115,7 +118,8 @@ Result<CatalogReader::ListedCluster> CatalogReader::List() {
     listed.deleted_before = std::max(listed.deleted_before, start.value_or(Offset{}));
   }
   if (!wanted.empty()) {
-    if (infos->empty()) return NoTieredRecords("the store has nothing of cluster " + wanted + "; leave out --cluster-id to see the ids");
+    if (infos->empty())
+      return NoTieredRecords("the store has nothing of cluster " + wanted + "; `flotilla tier list` shows whose records it has");
     return clusters[wanted];
   }
   if (clusters.size() > 1) clusters.erase(choice_.excluded);
@@ -170,8 +174,8 @@ Error CatalogReader::AddTopic(const std::string& id, const ListedTopic& listed, 
   // Every leader stores a description, also that of an empty partition. A purge deletes one folder after the other.
   for (uint32_t number = 0; has_description && !topic.deleted && number < topic.partitions.size(); ++number) {
     if (listed.contains(number)) continue;
-    topic.losses.push_back("partition " + std::to_string(number) + ": its folder is missing, unless the partition is only seconds old: " +
-                           tier::PartitionFolder(catalog->cluster_id, id, number));
+    topic.missing_folders.push_back(UnknownLoss(static_cast<int32_t>(number)));
+    topic.partitions[number].folder = tier::PartitionFolder(catalog->cluster_id, id, number);
   }
   AddByName(std::move(topic), catalog);
   return {};

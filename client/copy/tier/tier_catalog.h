@@ -28,6 +28,7 @@ struct StoredTopic {
   std::vector<v1::CopyHole> holes = {};  // of the topic itself, which is or was a copy
   int64_t last_append_ms = 0;
   std::vector<StoredLog> partitions;
+  std::vector<v1::CopyHole> missing_folders = {};
   std::vector<std::string> losses = {};  // that no range of offsets names
 };
 

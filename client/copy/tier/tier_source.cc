@@ -1,6 +1,7 @@
 #include "client/copy/tier/tier_source.h"
 
 #include <algorithm>
+#include <iterator>
 #include <optional>
 #include <thread>
 #include <utility>
@@ -165,8 +166,9 @@ class TierSource::StoreReader final : public Reader {
 
 std::string TierSource::PlaceOf(const TopicKey& topic, const v1::CopyHole& hole) const {
   const Result<std::shared_ptr<const StoredTopic>> stored = Find(topic);
-  if (!stored.ok() || !IsLoss(hole)) return {};
-  const StoredLog& log = (*stored)->partitions.at(static_cast<size_t>(hole.partition()));
+  if (!stored.ok() || !IsLoss(hole) || hole.partition() < 0 || hole.partition() >= std::ssize((*stored)->partitions)) return {};
+  const StoredLog& log = (*stored)->partitions[static_cast<size_t>(hole.partition())];
+  if (IsUnknownLoss(hole)) return log.folder;
   const Offset first{static_cast<uint64_t>(hole.first_offset())};
   const auto piece = PieceAt(log, first);
   return log.folder + (piece == log.pieces.end() || piece->first > first ? "" : tier::FileName(piece->object.id));
@@ -214,6 +216,7 @@ Result<std::vector<SourceTopic>> TierSource::ListTopics(const std::vector<std::s
                       .replication_factor = static_cast<int32_t>(stored.description.replication_factor),
                       .config = stored.description.settings,
                       .holes = stored.holes};
+    std::ranges::copy(stored.missing_folders, std::back_inserter(for_restore_ ? topic.holes : topic.pending_holes));
     topic.config["cleanup"] = "delete";  // whatever the destination's default
     if (for_restore_) topic.config["retention_ms"] = topic.config["retention_bytes"] = "-1";
     topics.push_back(std::move(topic));

@@ -86,7 +86,7 @@ class HttpDecodingTest(SchemaScene):
         self.write_orders("Ada")
         records = json_lines(self.get("records?decode=true").body)
         self.assertEqual(["value_error" in record for record in records], [True, True, True, False])
-        for record, raw, cause in zip(records, json_lines(self.get("records").body), ("more than", "nested", "99999")):
+        for record, raw, cause in zip(records, json_lines(self.get("records").body), ("too large", "nested", "99999")):
             self.assertEqual(record["value"], raw["value"])
             self.assertIn(cause, record["value_error"])
 

@@ -67,6 +67,40 @@ class StoredTopicsTest(AccountScene):
         self.assertIn(f"offsets {offsets_of(newest)[0]} to 199", self.on_store(self.cluster, "verify", "--cluster", code=1))
         shutil.rmtree(self.objects(1)[0].parent)
         self.assertIn("partition 1: its folder is missing", self.on_store(None, "verify", code=1))
+        new = self.enterContext(Cluster(1))
+        self.on_store(new, "restore", code=8)
+        self.assertIn("partition 1: its folder is missing", self.run_on(new, "export", self.topic, code=8))
+
+    def test_copies_of_a_cluster_pass_its_lost_object_and_a_later_backup_has_it_once_it_is_back(self):
+        self.create_tiered()
+        values, lost, backups = self.write_and_evict(), self.objects()[1], self.folder / "backups"
+        away = lost.rename(self.folder / lost.name)
+        first, end = offsets_of(lost)
+        hole, new = f"offsets {first} to {end - 1} were in no file", self.enterContext(Cluster(1))
+        mirror = ("mirror", "run", "--from", self.cluster.addresses(), "--to", new.addresses(), "--topics", self.topic, "--until-end")
+        self.assertIn(hole, self.run_on(self.cluster, "export", self.topic, code=8))
+        self.assertIn(hole, self.run_on(self.cluster, "backup", "create", backups, "--topics", self.topic, code=8))
+        self.assertIn(hole, self.run_on(new, "backup", "restore", backups, "--as", "partly", code=8))
+        self.assertIn(hole, self.run_on(None, *mirror, code=9))
+        self.assertIn(hole, self.run_on(None, *mirror, "--skip-holes", code=9))
+        for topic in ("partly", self.topic):
+            self.assertEqual(new.nodes[0].client.values(topic), values[:first] + values[end:])
+        away.rename(lost)
+        wait_until("it is whole", lambda: run_cli("-b", self.cluster.addresses(), "export", self.topic).returncode == 0)
+        self.run_on(self.cluster, "backup", "create", backups, "--topics", self.topic)
+        self.run_on(new, "backup", "restore", backups, "--as", "whole")
+        self.assertEqual(new.nodes[0].client.values("whole"), values)
+
+    def test_an_unfinished_restore_is_not_exported_or_backed_up_as_complete(self):
+        self.create_topic()
+        self.write([b"record"] * 100)
+        backups, new = self.folder / "backups", self.enterContext(Cluster(1))
+        self.run_on(self.cluster, "backup", "create", backups, "--topics", self.topic)
+        for file in (backups / "data").iterdir():
+            file.write_bytes(with_flipped_bit(file.read_bytes()))
+        self.run_on(new, "backup", "restore", backups, code=1)
+        for command in (("export", self.topic), ("backup", "create", self.folder / "second")):
+            self.assertIn("unfinished restore", self.run_on(new, *command, code=8))
 
     def test_an_export_waits_for_an_open_transaction_or_names_what_is_behind_it(self):
         self.create_topic(config={"transactions": "true"})
@@ -114,6 +148,21 @@ class ReadReplicaTest(AccountScene):
         self.catch_up()
         self.mirror("status")
         self.assertEqual(self.copy.values(self.topic), values)
+
+    def test_it_waits_for_a_missing_folder_until_that_is_back_or_accepted(self):
+        self.create_tiered(2)
+        self.write(some_values(5), partition=1)
+        self.write_and_evict(20)
+        folder = self.objects(1)[0].parent
+        away = folder.rename(self.folder / "away")
+        self.assertIn("partition 1: its folder is missing", self.catch_up(code=9))
+        self.mirror("status", code=9)
+        self.mirror("verify", "--from", self.place, code=9)
+        self.mirror("resolve", "--accept", "--yes")
+        self.catch_up()
+        away.rename(folder)
+        self.catch_up()
+        self.assertEqual(contents(self.replica, self.topic), contents(self.cluster, self.topic))
 
     def test_it_skips_a_lost_object_once_that_is_accepted_and_its_own_mirror_knows(self):
         self.create_tiered()
@@ -191,6 +240,33 @@ class LostClusterTest(RegistryCalls, AccountScene):
         new.add_gateway().start()
         decoded = json_lines(self.run_on(new, "consume", self.topic, "--decode", "--until-end"))
         self.assertEqual([order["name"] for order in decoded], ["Ada", "Bea"])
+
+
+class ChangedAfterTheBackupTest(AccountScene):
+    def setUp(self):
+        super().setUp()
+        self.create_tiered()
+        self.values, self.backups = self.write_and_evict(20), self.folder / "backups"
+        commit(self.cluster, "billing", self.topic, 7)
+        self.run_on(self.cluster, "backup", "create", self.backups, "--topics", self.topic)
+        self.new = self.enterContext(Cluster(1))
+
+    def test_a_topic_that_was_created_again_keeps_its_name_and_the_earlier_one_its_committed_offsets(self):
+        old = self.topic + "-old"
+        self.run_on(self.cluster, "topic", "delete", self.topic, "--yes")
+        self.create_tiered()
+        newer = self.write_and_evict(1)
+        self.run_on(self.cluster, "topic", "undelete", self.topic, "--as", old)
+        wait_until("both have their names", lambda: self.listed(self.topic + "*") == [(self.topic, 0, 1), (old, 0, 20)])
+        for _ in range(2):
+            self.run_on(self.new, "backup", "restore", self.backups, "--tier", self.place)
+            self.on_store(self.new, "restore")
+        self.assertEqual([self.new.nodes[0].client.values(topic) for topic in (old, self.topic)], [self.values, newer])
+        self.assertEqual(committed(self.new, "billing", old), [(7, b"")])
+
+    def test_a_tiered_topic_that_the_store_lacks_is_named(self):
+        shutil.rmtree(self.objects()[0].parent.parent)
+        self.assertIn("the store has nothing of it", self.run_on(self.new, "backup", "restore", self.backups, "--tier", self.place, code=8))
 
 
 if __name__ == "__main__":

@@ -25,7 +25,7 @@ TEST_F(HealthHintsTest, AnUnfinishedUpgradeIsReportedWithSeverityOk) {
   ASSERT_THAT(hints, SizeIs(1));
   EXPECT_EQ(hints[0].kind(), "FEATURE_LEVEL");
   EXPECT_EQ(hints[0].severity(), v1::HEALTH_STATUS_OK);
-  EXPECT_THAT(hints[0].message(), HasSubstr("at feature level 2, and all its nodes support 9"));
+  EXPECT_THAT(hints[0].message(), HasSubstr("at feature level 2, and all its nodes support 10"));
   EXPECT_THAT(hints[0].message(), HasSubstr("flotilla cluster upgrade"));
 }
 

@@ -138,7 +138,7 @@ class SmallFetchesTest : public testing::Test {
     store_.LeaseUntil(MonotonicTime::max());
     log_.emplace(store_);
     log_->batch_records = kFetchesPerBatch;
-    log_->batch_bytes = kBlockBytes - limits::kKiB;
+    log_->batch_bytes = kBlockBytes - 2 * limits::kKiB;  // the cache also holds the footer
     log_->Upload(kBatches);
     uploading_ = store_.counters();
   }
