@@ -13,7 +13,7 @@ constexpr size_t kChunksAhead = 4;
 constexpr size_t kQueuedDownloadsMax = 16 * limits::kKiB;
 // A chunk that readers still need can be evicted for another reader after this time. Sooner, many readers would evict each other.
 constexpr Duration kIdleAfter = std::chrono::seconds(2);
-// A chunk that no reader has asked for in this time counts as spent.
+// A read-ahead that no reader has reached in this time counts as spent.
 constexpr Duration kAbandonedAfter = std::chrono::seconds(30);
 // A Kafka consumer may take this long between two fetches (max.poll.interval.ms).
 constexpr Duration kUnusedFor = std::chrono::minutes(5);
@@ -258,8 +258,11 @@ void ColdReads::Tick() {
     if (now - slot->second.used_at < kFailureKeptFor) break;
     Drop(slot);
   }
-  while (!needed_.empty() && now - slots_.at(needed_.front()).used_at >= kAbandonedAfter) Touch(slots_.at(needed_.front()), spent_);
-  for (const std::list<Key>* keys : {&spent_, &footers_}) {
+  for (auto key = needed_.begin(); key != needed_.end() && now - slots_.at(*key).used_at >= kAbandonedAfter;) {
+    Slot& slot = slots_.at(*key++);
+    if (!slot.read_offset) Touch(slot, spent_);
+  }
+  for (const std::list<Key>* keys : {&needed_, &spent_, &footers_}) {
     while (!keys->empty() && now - slots_.at(keys->front()).used_at >= kUnusedFor) Drop(slots_.find(keys->front()));
   }
   StartDownloads();

@@ -96,7 +96,7 @@ class StoredTopicsTest(AccountScene):
         self.write([b"record"] * 100)
         backups, new = self.folder / "backups", self.enterContext(Cluster(1))
         self.run_on(self.cluster, "backup", "create", backups, "--topics", self.topic)
-        for file in (backups / "data").iterdir():
+        for file in backups.glob("data/*/*"):
             file.write_bytes(with_flipped_bit(file.read_bytes()))
         self.run_on(new, "backup", "restore", backups, code=1)
         for command in (("export", self.topic), ("backup", "create", self.folder / "second")):
