@@ -125,7 +125,7 @@ int RunBackupCreate(Session& session, copy::ObjectStore& store, const BackupArgu
   WarnOfHiddenResources(session, /*with_topics=*/arguments.topics.empty());
   PrintCreatedBackup(session, *summary);
   const int code = EndWithBackup(session, *summary);
-  if (arguments.metrics_file.empty() || !summary->unavailable.empty()) return code;  // the metrics stay those of the last complete backup
+  if (arguments.metrics_file.empty() || code != kExitOk) return code;  // the metrics stay those of the last complete backup
   const int failure = ReplaceFile(arguments.metrics_file, BackupMetricsText(arguments.place.place, *summary), 0644);
   if (failure == 0) return code;
   return session.Fail(

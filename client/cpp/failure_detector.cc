@@ -1,6 +1,7 @@
 #include "client/cpp/failure_detector.h"
 
 #include <algorithm>
+#include <utility>
 
 namespace flotilla::client {
 
@@ -41,6 +42,7 @@ void FailureDetector::OnProbe(Node& node, const ProbeResult& result, MonotonicTi
   if (result.second && result.state == NodeState::kDown) return;  // the first one decides
   node.silent_since = result.second && node.silent_since ? std::optional(now) : std::nullopt;
   node.isolated_since = result.state == NodeState::kIsolated ? std::optional(node.isolated_since.value_or(now)) : std::nullopt;
+  node.abandoned_all = node.abandoned_all && node.isolated_since;
   if (result.state == NodeState::kDown) {
     node.state = NodeState::kDown;
     return;
@@ -66,7 +68,11 @@ FailureDetector::Decision FailureDetector::Judge(Node& node, MonotonicTime now) 
   const bool fails = witnessed && (silent || node.state == NodeState::kLive);
   if (fails) node.state = silent ? NodeState::kDown : NodeState::kIsolated;
   if (silence >= kLongSilence) node.state = NodeState::kDown;
-  return {.state = node.state, .abandon_repeatable = fails, .abandon_all = fails && silence >= kLongSilence};
+  // A node reports its isolation only after an election timeout.
+  const bool long_isolated = witnessed && !silent && now - *since >= kLongSilence - kSilenceMax && !std::exchange(node.abandoned_all, true);
+  return {.state = node.state,
+          .abandon_repeatable = fails || long_isolated,
+          .abandon_all = (fails && silence >= kLongSilence) || long_isolated};
 }
 
 }  // namespace flotilla::client

@@ -57,6 +57,7 @@ class FailureDetector {
     MonotonicTime answered_probe_at;            // when that probe was sent
     std::optional<MonotonicTime> silent_since;  // while a probe is in flight
     std::optional<MonotonicTime> isolated_since;
+    bool abandoned_all = false;  // in this isolation; later calls are for partitions that have no other replica
 
     bool waits() const { return waiting_ticks > 1; }  // short calls cause no probes
     std::optional<MonotonicTime> SuspectSince(MonotonicTime now) const;

@@ -221,7 +221,8 @@ def topic_settings_page(node: Node) -> str:
         "`dead_letters_of` lists the topics whose dead letters a topic holds, separated by commas, in at most 32 KiB. A queue\n"
         "sets it on its dead-letter topic. It decides [who may read the topic](security.md#dead-letter-topics), and has no\n"
         "cluster setting.",
-        "`tiering` is `off`, `on` or `paused`: see [tiered storage](tiered-storage.md). It has no cluster setting either.",
+        "Nor have [`tiering`](tiered-storage.md), which is `off`, `on` or `paused`, and\n"
+        "[`schema_validation`](../../client/docs/schemas.md), which is `off`, `id` or `payload`.",
         "## Cluster settings",
         "    flotilla cluster config --set move_rate_bytes=20MiB",
         settings(of_topics=False))

@@ -16,6 +16,8 @@ Result<std::vector<BackupSummary>> ListBackupsToPrune(ObjectStore& store) {
   return catalog.damaged.front().error.Prefixed("nothing is pruned until this manifest is repaired or deleted");
 }
 
+std::vector<std::string> LossesOf(const BackupSummary& summary) { return AccountOf(summary.holes, summary.unavailable).Losses(); }
+
 // By backup: why it is not usable. Empty: it is.
 Result<std::vector<std::string>> FindUnusableBackups(ObjectStore& store, const std::vector<BackupSummary>& all) {
   FLOTILLA_ASSIGN_OR_RETURN_ERROR(const DataFileSizes sizes, ListDataFiles(store));
@@ -28,7 +30,7 @@ Result<std::vector<std::string>> FindUnusableBackups(ObjectStore& store, const s
     for (const backup::v1::File& file : manifest.files()) {
       if (reason.empty()) reason = CheckDataFileListed(sizes, file).message();
     }
-    if (!summary.unavailable.empty()) reason = DescribeUnavailable(summary.unavailable.front());
+    if (const std::vector<std::string> losses = LossesOf(summary); !losses.empty()) reason = losses.front();
   }
   return reasons;
 }
@@ -49,7 +51,7 @@ Result<PrunePlan> PlanPruneOf(ObjectStore& store, size_t keep, const std::functi
     if (usable) --newer_usable;
     const bool pruned = expired(summary) && newer_usable >= keep;
     if (pruned) plan.backups.push_back(summary.id);
-    const bool superseded = !summary.unavailable.empty() && newer_usable > 0;
+    const bool superseded = !LossesOf(summary).empty() && newer_usable > 0;
     if (!pruned && !usable && !superseded) plan.unusable.push_back("backup " + summary.id + " does not count, because " + unusable[i]);
     finished.insert(summary.id);
     for (const backup::v1::File& file : manifest.files()) (pruned ? released : needed).insert(DataFileName(file));

@@ -72,7 +72,9 @@ struct RequestParser::State final : beast::http::basic_parser<true> {
     for (const std::string_view name : {"host", "origin", "authorization", "transfer-encoding"}) {
       if (CountHeaders(name) > 1) return BadRequest("the request has more than one " + std::string(name) + " header");
     }
-    if (!framing.http_1_0 && CountHeaders("host") == 0) return BadRequest("an HTTP/1.1 request needs a Host header");
+    // Hand-written health checks omit it.
+    const bool needs_host = !framing.http_1_0 && settings.status_pages == nullptr;
+    if (needs_host && CountHeaders("host") == 0) return BadRequest("an HTTP/1.1 request needs a Host header");
     if (std::optional<AbsoluteTarget> absolute = SplitAbsoluteTarget(request.target)) {
       if (absolute->authority.empty() || absolute->authority.find('@') != std::string::npos) {
         return BadRequest("a request target in absolute form needs a host, and must not have a user or password");
@@ -87,7 +89,7 @@ struct RequestParser::State final : beast::http::basic_parser<true> {
       return client::Error(client::ErrorCode::kUnimplemented, "UNSUPPORTED", client::Retry::kNever,
                            "the only supported Transfer-Encoding is chunked, in HTTP/1.1");
     }
-    framing.keep_alive = keep_alive();
+    framing.keep_alive = keep_alive() && settings.status_pages == nullptr;  // idle probes would use up its few connections
     const std::string expectation(FindField(request.headers, "expect").value_or(""));
     framing.expects_continue = !framing.http_1_0 && cli::LowerCase(expectation) == "100-continue";
     if (chunked()) framing.body_bytes.reset();

@@ -162,7 +162,10 @@ class StartupTest(unittest.TestCase):
         wait_until("the gateway logs that it waits", lambda: "waiting for the cluster" in gateway.log())
         self.cluster.start()
         wait_until("the gateway logs the missing step", lambda: "flotilla cluster init" in gateway.log())
-        gateway.get("/healthz")
+        host, _, port = gateway.http_address.rpartition(":")
+        with socket.create_connection((host, int(port)), PATIENCE_S) as probe, probe.makefile("rb") as response:
+            probe.sendall(b"GET /healthz HTTP/1.1\r\n\r\n")
+            self.assertRegex(response.read(), rb"(?s)^HTTP/1.1 200 .*Connection: close")
         with self.assertRaises(urllib.error.HTTPError) as not_ready:
             gateway.get("/readyz")
         self.assertEqual(not_ready.exception.code, 503)

@@ -91,6 +91,19 @@ class StoredTopicsTest(AccountScene):
         self.run_on(new, "backup", "restore", backups, "--as", "whole")
         self.assertEqual(new.nodes[0].client.values("whole"), values)
 
+    def test_a_backup_with_a_hole_neither_replaces_a_whole_one_nor_counts_as_a_success(self):
+        self.create_tiered()
+        self.write_and_evict(20)
+        backups, metrics = self.folder / "backups", self.folder / "backup.prom"
+        create = ("backup", "create", backups, "--topics", self.topic, "--full")
+        self.run_on(self.cluster, *create)
+        self.write_and_evict()
+        self.objects()[-1].unlink()
+        self.run_on(self.cluster, *create, "--metrics-file", metrics, code=8)
+        self.assertFalse(metrics.exists())
+        self.assertIn("were in no file", self.run_on(None, "backup", "prune", backups, "--keep", 1, "--yes", code=9))
+        self.assertEqual(len(json.loads(self.run_on(None, "backup", "list", backups, "-o", "json"))["backups"]), 2)
+
     def test_an_unfinished_restore_is_not_exported_or_backed_up_as_complete(self):
         self.create_topic()
         self.write([b"record"] * 100)

@@ -154,7 +154,16 @@ TEST_F(FailureDetectorTest, AnIsolatedNodeIsLeftOnceForOneThatIsNot) {
   EXPECT_LE(TimeUntilAbandoned().value_or(Duration::max()), milliseconds(500));
   EXPECT_EQ(a_.state, NodeState::kIsolated);
   EXPECT_EQ(TimeUntilAbandoned(), std::nullopt);
+}
+
+TEST_F(FailureDetectorTest, CallsThatMayNotBeRepeatedLeaveAnIsolatedNodeLaterAndOnce) {
+  a_.answer = NodeState::kIsolated;
+  Run(seconds(3));
+  EXPECT_EQ(a_.abandoned, 1);
   EXPECT_FALSE(a_.abandoned_all);
+  Run(seconds(2));
+  EXPECT_TRUE(a_.abandoned_all);
+  EXPECT_EQ(TimeUntilAbandoned(), std::nullopt);
 }
 
 TEST_F(FailureDetectorTest, AnIsolatedNodeIsLeftAgainWhenAnotherOneIsBack) {
