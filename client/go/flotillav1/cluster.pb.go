@@ -379,7 +379,10 @@ type GetServerInfoResponse struct {
 	// The codecs it knows.
 	Codecs []Codec `protobuf:"varint,10,rep,packed,name=codecs,proto3,enum=flotilla.v1.Codec" json:"codecs,omitempty"`
 	// The feature level of the cluster, as this node knows it. 0: not known yet.
-	FeatureLevel  int32 `protobuf:"varint,11,opt,name=feature_level,json=featureLevel,proto3" json:"feature_level,omitempty"`
+	FeatureLevel int32 `protobuf:"varint,11,opt,name=feature_level,json=featureLevel,proto3" json:"feature_level,omitempty"`
+	// The node has heard no other node of its cluster for an election timeout. Clients move to a node that is not isolated.
+	// Always false before version 1.1.
+	Isolated      bool `protobuf:"varint,12,opt,name=isolated,proto3" json:"isolated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -489,6 +492,13 @@ func (x *GetServerInfoResponse) GetFeatureLevel() int32 {
 		return x.FeatureLevel
 	}
 	return 0
+}
+
+func (x *GetServerInfoResponse) GetIsolated() bool {
+	if x != nil {
+		return x.Isolated
+	}
+	return false
 }
 
 // The limits of a node. A request above one is refused with an error that names limit and value.
@@ -3075,7 +3085,7 @@ const file_flotilla_v1_cluster_proto_rawDesc = "" +
 	"\rfeature_level\x18\x01 \x01(\x05R\ffeatureLevel\x124\n" +
 	"\x16previous_feature_level\x18\x02 \x01(\x05R\x14previousFeatureLevel\x12)\n" +
 	"\x10metadata_version\x18\x03 \x01(\x03R\x0fmetadataVersion\"\x16\n" +
-	"\x14GetServerInfoRequest\"\x9a\x03\n" +
+	"\x14GetServerInfoRequest\"\xb6\x03\n" +
 	"\x15GetServerInfoResponse\x12)\n" +
 	"\x10software_version\x18\x01 \x01(\tR\x0fsoftwareVersion\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\x05R\x06nodeId\x12\x1b\n" +
@@ -3089,7 +3099,8 @@ const file_flotilla_v1_cluster_proto_rawDesc = "" +
 	"\x06limits\x18\t \x01(\v2\x19.flotilla.v1.ServerLimitsR\x06limits\x12*\n" +
 	"\x06codecs\x18\n" +
 	" \x03(\x0e2\x12.flotilla.v1.CodecR\x06codecs\x12#\n" +
-	"\rfeature_level\x18\v \x01(\x05R\ffeatureLevel\"\x85\x03\n" +
+	"\rfeature_level\x18\v \x01(\x05R\ffeatureLevel\x12\x1a\n" +
+	"\bisolated\x18\f \x01(\bR\bisolated\"\x85\x03\n" +
 	"\fServerLimits\x12*\n" +
 	"\x11request_bytes_max\x18\x01 \x01(\x05R\x0frequestBytesMax\x12(\n" +
 	"\x10record_bytes_max\x18\x02 \x01(\x05R\x0erecordBytesMax\x12*\n" +

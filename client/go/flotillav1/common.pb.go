@@ -499,7 +499,7 @@ type StartPosition_Offset struct {
 type StartPosition_TimestampMs struct {
 	// The first record whose timestamp is at or after this one, milliseconds since 1970-01-01 UTC.
 	// When all are older: the high watermark. Errors:
-	// INVALID_ARGUMENT when negative.
+	// INVALID_ARGUMENT for -1.
 	TimestampMs int64 `protobuf:"varint,3,opt,name=timestamp_ms,json=timestampMs,proto3,oneof"`
 }
 

@@ -809,7 +809,9 @@ type MethodTraits struct {
 	// With IDEMPOTENCY_IF_SET: fields of the request. A field is set if it would be serialized: an `optional` field is
 	// present, and any other differs from its default. A path such as "items.batch.producer_id" names a nested field,
 	// which must be set in every element of a repeated field.
-	Fields        []string `protobuf:"bytes,2,rep,name=fields,proto3" json:"fields,omitempty"`
+	Fields []string `protobuf:"bytes,2,rep,name=fields,proto3" json:"fields,omitempty"`
+	// The method needs no credentials.
+	Anonymous     bool `protobuf:"varint,3,opt,name=anonymous,proto3" json:"anonymous,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -856,6 +858,13 @@ func (x *MethodTraits) GetFields() []string {
 		return x.Fields
 	}
 	return nil
+}
+
+func (x *MethodTraits) GetAnonymous() bool {
+	if x != nil {
+		return x.Anonymous
+	}
+	return false
 }
 
 var file_flotilla_v1_errors_proto_extTypes = []protoimpl.ExtensionInfo{
@@ -910,10 +919,11 @@ const file_flotilla_v1_errors_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"K\n" +
 	"\vErrorTraits\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\x05R\x04code\x12(\n" +
-	"\x05retry\x18\x02 \x01(\x0e2\x12.flotilla.v1.RetryR\x05retry\"b\n" +
+	"\x05retry\x18\x02 \x01(\x0e2\x12.flotilla.v1.RetryR\x05retry\"\x80\x01\n" +
 	"\fMethodTraits\x12:\n" +
 	"\vidempotency\x18\x01 \x01(\x0e2\x18.flotilla.v1.IdempotencyR\vidempotency\x12\x16\n" +
-	"\x06fields\x18\x02 \x03(\tR\x06fields*X\n" +
+	"\x06fields\x18\x02 \x03(\tR\x06fields\x12\x1c\n" +
+	"\tanonymous\x18\x03 \x01(\bR\tanonymous*X\n" +
 	"\x05Retry\x12\x15\n" +
 	"\x11RETRY_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +

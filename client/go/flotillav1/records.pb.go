@@ -251,9 +251,9 @@ type Record struct {
 	Value []byte `protobuf:"bytes,2,opt,name=value,proto3,oneof" json:"value,omitempty"`
 	// In the order in which the producer wrote them. Count towards the record's size. At most 1,000.
 	Headers []*Header `protobuf:"bytes,3,rep,name=headers,proto3" json:"headers,omitempty"`
-	// When it happened, milliseconds since 1970-01-01 UTC, from 0. Absent: the batch's `append_timestamp_ms`
+	// When it happened, milliseconds since 1970-01-01 UTC, not -1. Absent: the batch's `append_timestamp_ms`
 	// stands for it, as it does in topics with append time (RecordBatch.timestamp_type). Errors:
-	// TIMESTAMP_OUT_OF_RANGE when more than an hour ahead of the broker's clock.
+	// TIMESTAMP_OUT_OF_RANGE when more than an hour ahead of the broker's clock, or negative below feature level 10.
 	TimestampMs *int64 `protobuf:"varint,4,opt,name=timestamp_ms,json=timestampMs,proto3,oneof" json:"timestamp_ms,omitempty"`
 	// The record came from Kafka's protocol with the timestamp -1, and Kafka's consumers get -1 again. Ignored if
 	// `timestamp_ms` is present. Everything else treats the record as any other without `timestamp_ms`.

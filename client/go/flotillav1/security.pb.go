@@ -1737,9 +1737,9 @@ type IdentityProvider struct {
 	// The claim with the user's name in tokens that lack `name_claim`. Once set, it cannot be changed.
 	FallbackNameClaim string `protobuf:"bytes,13,opt,name=fallback_name_claim,json=fallbackNameClaim,proto3" json:"fallback_name_claim,omitempty"`
 	// A name belongs to the first value of this claim that logs in with it. "sub" counts in tokens that lack the claim. After a change,
-	// each name belongs to its next login. Default: "sub".
+	// each name belongs to its next login. Default: unchanged, and "sub" for a new provider.
 	IdentityClaim string `protobuf:"bytes,14,opt,name=identity_claim,json=identityClaim,proto3" json:"identity_claim,omitempty"`
-	// If `groups_claim` is a string, each of these characters separates groups in it. Default: the string is one group.
+	// If `groups_claim` is a string, this text separates groups in it. Default: the string is one group.
 	GroupsSeparator string `protobuf:"bytes,15,opt,name=groups_separator,json=groupsSeparator,proto3" json:"groups_separator,omitempty"`
 	// At most 200. For each claim that is named here, a token must have one of the values.
 	RequiredClaims []*RequiredClaim `protobuf:"bytes,16,rep,name=required_claims,json=requiredClaims,proto3" json:"required_claims,omitempty"`
@@ -5471,14 +5471,14 @@ const file_flotilla_v1_security_proto_rawDesc = "" +
 	"\x11AUDIT_KIND_CHANGE\x10\x01\x12\x16\n" +
 	"\x12AUDIT_KIND_REFUSED\x10\x02\x12\x1b\n" +
 	"\x17AUDIT_KIND_WOULD_REFUSE\x10\x03\x12\x13\n" +
-	"\x0fAUDIT_KIND_LOST\x10\x042\xb3\x04\n" +
-	"\fLoginService\x12F\n" +
-	"\x05Login\x12\x19.flotilla.v1.LoginRequest\x1a\x1a.flotilla.v1.LoginResponse\"\x06\x92\xb5\x18\x02\b\x01\x12[\n" +
+	"\x0fAUDIT_KIND_LOST\x10\x042\xb9\x04\n" +
+	"\fLoginService\x12H\n" +
+	"\x05Login\x12\x19.flotilla.v1.LoginRequest\x1a\x1a.flotilla.v1.LoginResponse\"\b\x92\xb5\x18\x04\b\x01\x18\x01\x12[\n" +
 	"\fAuthenticate\x12 .flotilla.v1.AuthenticateRequest\x1a!.flotilla.v1.AuthenticateResponse\"\x06\x92\xb5\x18\x02\b\x01\x12U\n" +
 	"\n" +
-	"LoginScram\x12\x1e.flotilla.v1.LoginScramRequest\x1a\x1f.flotilla.v1.LoginScramResponse\"\x06\x92\xb5\x18\x02\b\x01\x12p\n" +
-	"\x13ListSignInProviders\x12'.flotilla.v1.ListSignInProvidersRequest\x1a(.flotilla.v1.ListSignInProvidersResponse\"\x06\x92\xb5\x18\x02\b\x01\x12[\n" +
-	"\fExplainToken\x12 .flotilla.v1.ExplainTokenRequest\x1a!.flotilla.v1.ExplainTokenResponse\"\x06\x92\xb5\x18\x02\b\x01\x12X\n" +
+	"LoginScram\x12\x1e.flotilla.v1.LoginScramRequest\x1a\x1f.flotilla.v1.LoginScramResponse\"\x06\x92\xb5\x18\x02\b\x01\x12r\n" +
+	"\x13ListSignInProviders\x12'.flotilla.v1.ListSignInProvidersRequest\x1a(.flotilla.v1.ListSignInProvidersResponse\"\b\x92\xb5\x18\x04\b\x01\x18\x01\x12]\n" +
+	"\fExplainToken\x12 .flotilla.v1.ExplainTokenRequest\x1a!.flotilla.v1.ExplainTokenResponse\"\b\x92\xb5\x18\x04\b\x01\x18\x01\x12X\n" +
 	"\vGetIdentity\x12\x1f.flotilla.v1.GetIdentityRequest\x1a .flotilla.v1.GetIdentityResponse\"\x06\x92\xb5\x18\x02\b\x012\xfc\x0e\n" +
 	"\x0fSecurityService\x12L\n" +
 	"\aGetAuth\x12\x1b.flotilla.v1.GetAuthRequest\x1a\x1c.flotilla.v1.GetAuthResponse\"\x06\x92\xb5\x18\x02\b\x01\x12a\n" +
