@@ -33,7 +33,7 @@ const (
 	defaultRetryTimeout = 2 * time.Minute
 	firstRetryTimeout   = 15 * time.Second
 
-	// A frozen node is detected after the sum of both. Brokers allow no more pings than this.
+	// A dead connection is closed after the sum of both. Brokers allow no more pings than this.
 	pingAfter   = 10 * time.Second
 	pingTimeout = 4 * time.Second
 

@@ -34,12 +34,18 @@ const (
 
 // One address and the connection to it.
 type node struct {
-	conn *grpc.ClientConn
+	conn  *grpc.ClientConn
+	spare *grpc.ClientConn // for a probe that must not queue behind records; idle until then
+	calls sync.Map         // the keys are of type *call
 
 	// Guarded by nodePool.mu.
-	origin   origin
-	failedAt time.Time
-	check    *clusterCheck // of the current connection; nil: not asked yet
+	origin     origin
+	failedAt   time.Time
+	check      *clusterCheck // of the current connection; nil: not asked yet
+	servedAt   time.Time     // the last response to a call
+	heardAt    time.Time     // the last response to a call or a probe
+	avoidUntil time.Time
+	isolated   bool
 }
 
 // nodePool picks a node for each attempt of a call. discovery.go keeps its addresses up to date.
@@ -145,14 +151,17 @@ func (p *nodePool) add(address string, origin origin) error {
 		return err
 	}
 	n := &node{conn: conn, origin: origin}
+	n.spare, _ = grpc.NewClient(conn.Target(), options...) // the same arguments have just been accepted
 	p.nodes[address] = n
 	p.order = append(p.order, n)
 	go p.watch(n)
+	go p.detectFailures(n)
 	return nil
 }
 
 func (p *nodePool) usable(n *node) bool {
-	return n.origin != originRetired && (n.origin != originDiscovered || p.verified(n)) && n.conn.GetState() == connectivity.Ready
+	return n.origin != originRetired && (n.origin != originDiscovered || p.verified(n)) && !n.avoided() &&
+		n.conn.GetState() == connectivity.Ready
 }
 
 // Round robin among the usable nodes of this origin that have not failed recently.

@@ -61,6 +61,7 @@ type channel struct{ *Client }
 func (c channel) Invoke(ctx context.Context, method string, request, response any, options ...grpc.CallOption) error {
 	policy := policyOf(options)
 	request = withRequestID(request)
+	repeatable := policy.once || isIdempotent(method, request)
 	_, limited := ctx.Deadline()
 	if !limited && !policy.once {
 		limit, cancel := context.WithTimeout(ctx, c.timeout)
@@ -70,14 +71,14 @@ func (c channel) Invoke(ctx context.Context, method string, request, response an
 	var last *Error
 	var pause pauses
 	for began := time.Now(); ; {
-		failure := c.attempt(ctx, method, request, response, options)
+		failure := c.attempt(ctx, method, request, response, repeatable, options)
 		if failure == nil {
 			return nil
 		}
 		if ctx.Err() == nil || last == nil {
 			last = failure
 		}
-		if ctx.Err() == nil && (policy.once || !mayRepeat(failure, isIdempotent(method, request))) {
+		if ctx.Err() == nil && (policy.once || !mayRepeat(failure, repeatable)) {
 			return failure
 		}
 		if !limited && time.Since(began) >= c.retryTimeout() {
@@ -89,15 +90,17 @@ func (c channel) Invoke(ctx context.Context, method string, request, response an
 	}
 }
 
-func (c channel) attempt(ctx context.Context, method string, request, response any, options []grpc.CallOption) *Error {
+func (c channel) attempt(ctx context.Context, method string, request, response any, repeatable bool, options []grpc.CallOption) *Error {
 	token, n, failure := c.prepare(ctx)
 	if failure != nil {
 		return failure
 	}
 	var trailer metadata.MD
 	options = append(slices.Clip(options), token.option(), grpc.Trailer(&trailer))
-	if err := n.conn.Invoke(ctx, method, request, response, options...); err != nil {
-		failure := errorFrom(err, trailer)
+	call := n.begin(ctx, repeatable)
+	defer call.cancel(nil)
+	if err := n.conn.Invoke(call.ctx, method, request, response, options...); err != nil {
+		failure := call.errorFrom(err, trailer)
 		if c.nodes.identity.rejected(token, failure.Reason) {
 			failure.Retry = flotillav1.Retry_RETRY_SAFE
 		}
@@ -109,6 +112,7 @@ func (c channel) attempt(ctx context.Context, method string, request, response a
 			return c.failed(ctx, n, failure)
 		}
 	}
+	c.nodes.served(n)
 	return nil
 }
 
@@ -209,11 +213,14 @@ func (c channel) NewStream(ctx context.Context, description *grpc.StreamDesc, me
 	if picked := policyOf(options).picked; picked != nil {
 		picked(n)
 	}
-	opened, err := n.conn.NewStream(ctx, description, method, append(slices.Clip(options), token.option())...)
+	call := n.begin(ctx, true)
+	opened, err := n.conn.NewStream(call.ctx, description, method, append(slices.Clip(options), token.option())...)
 	if err != nil {
-		return nil, c.failed(ctx, n, errorFrom(err, nil))
+		defer call.cancel(nil)
+		return nil, c.failed(ctx, n, call.errorFrom(err, nil))
 	}
-	return &stream{ClientStream: opened, channel: c, ctx: ctx, node: n, token: token}, nil
+	call.unanswered.Store(0)
+	return &stream{ClientStream: opened, channel: c, ctx: ctx, node: n, call: call, token: token}, nil
 }
 
 // A stream whose errors are of type *Error.
@@ -222,20 +229,34 @@ type stream struct {
 	channel channel
 	ctx     context.Context // the caller's
 	node    *node
+	call    *call
 	token   bearer
+}
+
+func (s *stream) SendMsg(message any) error {
+	s.call.unanswered.Add(1)
+	return s.ClientStream.SendMsg(message)
 }
 
 func (s *stream) RecvMsg(message any) error {
 	err := s.ClientStream.RecvMsg(message)
 	identity := s.channel.nodes.identity
-	// A ProduceStream checks the token for each request, and rejects it in the response.
-	if response, ok := message.(*flotillav1.ProduceStreamResponse); ok && identity.rejected(s.token, response.GetError().GetReason()) {
-		response.GetError().Retry = flotillav1.Retry_RETRY_SAFE
+	if response, ok := message.(*flotillav1.ProduceStreamResponse); ok && response.GetHeartbeat() == nil {
+		s.call.unanswered.Add(-1) // any other stream waits for as long as it is open
+		// A ProduceStream checks the token for each request, and rejects it in the response.
+		if identity.rejected(s.token, response.GetError().GetReason()) {
+			response.GetError().Retry = flotillav1.Retry_RETRY_SAFE
+		}
 	}
-	if err == nil || errors.Is(err, io.EOF) {
+	if err == nil {
+		s.channel.nodes.served(s.node)
+		return nil
+	}
+	defer s.call.cancel(nil)
+	if errors.Is(err, io.EOF) {
 		return err
 	}
-	failure := errorFrom(err, s.Trailer())
+	failure := s.call.errorFrom(err, s.Trailer())
 	if identity.rejected(s.token, failure.Reason) {
 		failure.Retry = flotillav1.Retry_RETRY_IF_IDEMPOTENT // earlier requests may have been applied
 	}

@@ -6,7 +6,7 @@ import { decode, encode, type Method, methodNamed, typeNamed } from "./codec";
 import { type BrokerError, closedError, FlotillaError, fromBroker, invalid, isTransient, type Retry } from "./errors";
 import type { LoginResponse } from "./generated";
 import { credentialOf, Login } from "./identity";
-import { type Endpoint, Nodes, stateOf } from "./nodes";
+import { Endpoint, Nodes, stateOf } from "./nodes";
 import { backoffMs, pause } from "./waiting";
 
 export interface ConnectOptions {
@@ -43,7 +43,7 @@ export interface Attempts {
   repeatable: boolean;
   /** The caller does its own retries. */
   once?: boolean;
-  /** The timeouts end when the response begins: on a slow link a large one takes long. Keepalive pings notice a node that stops. */
+  /** The timeouts end when the response begins: on a slow link a large one takes long. */
   largeResponse?: boolean;
   signal?: AbortSignal | undefined;
   /** Called for each attempt that will be retried. */
@@ -51,7 +51,7 @@ export interface Attempts {
 }
 
 const PORT = 9650;
-// Brokers allow a ping each 10 seconds. One that is frozen is noticed after 14.
+// Brokers allow a ping each 10 seconds. A dead connection is closed after 14.
 const PING_EVERY_MS = 10_000;
 const PING_TIMEOUT_MS = 4_000;
 // The kernel of a frozen node still accepts connections, and pings begin only after the handshake.
@@ -182,7 +182,7 @@ export class Brokers {
       ...(options.ca === undefined ? {} : { "grpc.ssl_target_name_override": tlsName, "grpc.default_authority": tlsName }),
     };
     this.nodes = new Nodes(bootstrap, {
-      open: (address) => ({ address, channel: new grpc.Client(`dns:${address}`, credentials, channelOptions) }),
+      open: (address) => new Endpoint(address, new grpc.Client(`dns:${address}`, credentials, channelOptions)),
       call: (endpoint, name, request, timeoutMs, signal) => this.probe(endpoint, name, request, timeoutMs, signal),
     });
   }
@@ -254,10 +254,12 @@ export class Brokers {
     const call = endpoint.channel.makeBidiStreamRequest(method.path, same, same, metadataOf(bearer));
     const cancel = (): void => call.cancel();
     let stalled: FlotillaError | undefined;
-    const connecting = watchConnect(endpoint, (error) => {
+    const giveUp = (error: FlotillaError): void => {
       stalled = error;
       cancel();
-    });
+    };
+    const connecting = watchConnect(endpoint, giveUp);
+    this.nodes.watch(endpoint, giveUp);
     signal?.addEventListener("abort", cancel);
     if (signal?.aborted) cancel();
     call.on("error", () => undefined); // also after the last message that anybody waits for
@@ -281,6 +283,7 @@ export class Brokers {
       throw this.login?.failed(bearer, error, "IF_IDEMPOTENT") ?? error;
     } finally {
       clearTimeout(connecting);
+      endpoint.calls.delete(giveUp);
       signal?.removeEventListener("abort", cancel);
       call.cancel();
     }
@@ -346,6 +349,7 @@ export class Brokers {
         signal?.removeEventListener("abort", cancel);
         clearTimeout(connecting);
         clearTimeout(silent);
+        endpoint.calls.delete(onFailure);
         if (failure) reject(errorOf(failure, endpoint.address));
         else resolve(answer!);
       });
@@ -355,6 +359,8 @@ export class Brokers {
         cancel();
       };
       const connecting = watchConnect(endpoint, giveUp);
+      const onFailure = (error: FlotillaError): unknown => (how.repeatable ? giveUp(error) : undefined);
+      if (how.repeatable !== undefined) this.nodes.watch(endpoint, onFailure); // else this is a probe or a login
       const silent = largeResponse ? setTimeout(() => giveUp(timedOut(endpoint.address)), timeoutMs) : undefined;
       if (silent) call.on("metadata", () => clearTimeout(silent));
       signal?.addEventListener("abort", cancel);

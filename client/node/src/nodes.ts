@@ -3,17 +3,31 @@
 // The bootstrap addresses are used in turn, the next one after each failure. When all of them have failed, the addresses that the cluster
 // advertises and the single addresses of each DNS name are probed, and the first one that answers as the same cluster is the fallback. A
 // client whose bootstrap addresses work therefore never connects to an advertised address, which may be unreachable or somebody else's.
+//
+// The failure detector probes a node at which calls wait. The node has failed if it is silent or isolated while another node, the witness,
+// answers. So a paused client, or one whose own network is down, suspects no node.
 import * as grpc from "@grpc/grpc-js";
 import { lookup } from "node:dns/promises";
 import { setMaxListeners } from "node:events";
 import { connect } from "node:net";
+import { FlotillaError } from "./errors";
 import type { GetMetadataResponse, GetServerInfoResponse } from "./generated";
-import { atMost } from "./waiting";
+import { atMost, pause } from "./waiting";
 
 /** @internal */
-export interface Endpoint {
-  readonly address: string;
-  readonly channel: grpc.Client;
+export class Endpoint {
+  /** The calls in flight. Each is told when the node has failed. */
+  readonly calls = new Set<(error: FlotillaError) => void>();
+  /** The last response to a call, and the last one to a call or a probe. */
+  servedAt = -Infinity;
+  heardAt = -Infinity;
+  isolated = false;
+  watched = false;
+
+  constructor(
+    readonly address: string,
+    readonly channel: grpc.Client,
+  ) {}
 }
 
 /** @internal */
@@ -29,6 +43,11 @@ const FAILURE_BACKOFF_MS = 1_000;
 const PROBE_TIMEOUT_MS = 2_000;
 // A retry waits so long for a running search, because the node that it would go to may be frozen.
 const SEARCH_WAIT_MS = 500;
+const PROBE_EVERY_MS = 400;
+const SUSPECT_AFTER_MS = 300;
+const SILENCE_MS = 1_000;
+// A failed node is avoided until it answers again, and at least for an election: an isolated node does answer.
+const AVOIDANCE_MS_MIN = 3_000;
 
 /** @internal */
 export const stateOf = (endpoint: Endpoint): grpc.connectivityState => endpoint.channel.getChannel().getConnectivityState(false);
@@ -41,6 +60,8 @@ export class Nodes {
   private at: number;
   private fallback: Endpoint | undefined;
   private readonly failed = new Set<string>(); // addresses, since the last success
+  private readonly avoidUntil = new Map<string, number>(); // by address
+  private readonly spares = new Map<string, Endpoint>(); // kept for the next probe, so that a slow node causes no reconnects
   private clusterId = "";
   private advertised: string[] = [];
   private refreshAt = 0;
@@ -54,6 +75,7 @@ export class Nodes {
     private readonly transport: Transport,
   ) {
     this.bootstrap = addresses.map((address) => transport.open(address));
+    setMaxListeners(0, this.closing.signal); // one for each probe
     // Clients begin with different ones.
     this.at = Math.floor(Math.random() * addresses.length);
   }
@@ -66,7 +88,8 @@ export class Nodes {
 
   succeeded(endpoint: Endpoint): void {
     if (this.failed.size > 0) this.failed.clear();
-    const now = performance.now();
+    const now = (endpoint.servedAt = endpoint.heardAt = performance.now());
+    if (now > (this.avoidUntil.get(endpoint.address) ?? Infinity)) this.avoidUntil.delete(endpoint.address);
     if (now >= this.refreshAt) void this.refresh(endpoint);
     if (this.fallback && now >= this.returnAt) {
       this.returnAt = now + REFRESH_EVERY_MS;
@@ -82,17 +105,33 @@ export class Nodes {
     if (endpoint !== (this.fallback ?? this.bootstrap[this.at])) return;
     this.failed.add(endpoint.address);
     if (!this.fallback) {
-      this.at = (this.at + 1) % this.bootstrap.length;
-      if (!this.bootstrap.every(({ address }) => this.failed.has(address))) return;
+      const turns = this.bootstrap.map((_, i) => (this.at + 1 + i) % this.bootstrap.length);
+      this.at = turns.find((at) => !this.avoidUntil.has(this.bootstrap[at]!.address)) ?? turns[0]!;
+      if (!this.bootstrap.every(({ address }) => this.failed.has(address) || this.avoidUntil.has(address))) return;
     }
-    if (now >= this.searchAt) this.search(() => this.candidates());
+    const isExcluded = (address: string): boolean => this.failed.has(address) || now < (this.avoidUntil.get(address) ?? 0);
+    if (now >= this.searchAt) this.search(() => this.candidates(isExcluded));
     if (!answered && this.searching) this.failover ??= atMost(this.searching, SEARCH_WAIT_MS).then(() => (this.failover = undefined));
+  }
+
+  /** Watches the node for as long as `onFailure` is among its calls. */
+  watch(endpoint: Endpoint, onFailure: (error: FlotillaError) => void): void {
+    endpoint.calls.add(onFailure);
+    if (endpoint.watched) return;
+    endpoint.watched = true;
+    const tick = async (): Promise<void> => {
+      endpoint.watched = endpoint.calls.size > 0 && !this.closing.signal.aborted;
+      if (!endpoint.watched) return;
+      await this.withProbes((signal) => this.check(endpoint, signal)).catch(() => undefined); // there is no witness
+      timer.refresh();
+    };
+    const timer = setTimeout(tick, PROBE_EVERY_MS).unref();
   }
 
   close(): void {
     this.closing.abort();
     this.fallback?.channel.close();
-    for (const { channel } of this.bootstrap) channel.close();
+    for (const { channel } of [...this.bootstrap, ...this.spares.values()]) channel.close();
   }
 
   private async refresh(endpoint: Endpoint): Promise<void> {
@@ -107,28 +146,61 @@ export class Nodes {
     }
   }
 
-  private async candidates(): Promise<Candidate[]> {
+  private async check(endpoint: Endpoint, signal: AbortSignal): Promise<void> {
+    const { address } = endpoint;
+    const probedAt = performance.now();
+    const note = (isolated: boolean): unknown => Object.assign(endpoint, { isolated, heardAt: performance.now() });
+    // Waits for a sign of life. An isolated node that still serves calls may have the only replica of their partition.
+    const isSuspect = async (until: number): Promise<boolean> => {
+      while (endpoint.heardAt < probedAt && performance.now() < until && !signal.aborted) await pause(20);
+      return endpoint.isolated ? endpoint.servedAt < probedAt - PROBE_EVERY_MS : endpoint.heardAt < probedAt;
+    };
+    this.askInfo(endpoint, signal).then((info) => note(info.isolated === true), () => undefined);
+    if (!(await isSuspect(probedAt + SUSPECT_AFTER_MS))) return;
+    // On a slow link the first probe queues behind records.
+    this.probe({ address, trusted: true }, signal).then((spare) => note(spare.isolated), () => undefined);
+    const suspectedAt = performance.now();
+    const others = await this.candidates((other) => other === address);
+    const witness = await Promise.any(others.map((other) => this.probe(other, signal, endpoint.isolated)));
+    // On a congested link all answers are late, so the node gets twice the time that the witness took.
+    if (!(await isSuspect(suspectedAt + Math.max(SILENCE_MS - SUSPECT_AFTER_MS, 2 * (performance.now() - suspectedAt))))) return;
+    this.avoidUntil.set(address, performance.now() + AVOIDANCE_MS_MIN);
+    if (this.current.address === address) this.use(witness);
+    const text = `${address}: the node does not answer, or is isolated`;
+    for (const onFailure of endpoint.calls) onFailure(new FlotillaError("CONNECTION_LOST", text, { retry: "IF_IDEMPOTENT" }));
+  }
+
+  private async candidates(isExcluded: (address: string) => boolean): Promise<Candidate[]> {
     const given = this.bootstrap.map(({ address }) => address);
     const trusted = new Set([...given, ...(await Promise.all(given.map(addressesOf))).flat()]);
     const all = [...new Set([...trusted, ...this.advertised])].map((address) => ({ address, trusted: trusted.has(address) }));
-    return all.filter(({ address }) => !this.failed.has(address));
+    return all.filter(({ address }) => !isExcluded(address));
   }
 
   // Switches to the candidate that answers first.
   private search(candidates: () => Promise<Candidate[]>): void {
     if (this.searching || this.closing.signal.aborted) return;
     this.searchAt = performance.now() + FAILURE_BACKOFF_MS;
+    this.searching = candidates()
+      .then((list) => this.withProbes((signal) => Promise.any(list.map((candidate) => this.probe(candidate, signal)))))
+      .then((endpoint) => this.use(endpoint))
+      .catch(() => this.forgetFailedFallbacks())
+      .finally(() => (this.searching = undefined));
+  }
+
+  // The probes that `work` has left in flight are cancelled, so that they do not keep the process alive.
+  private async withProbes<T>(work: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    this.closing.signal.throwIfAborted();
     const over = new AbortController();
     setMaxListeners(0, over.signal); // one for each probe
     const end = (): void => over.abort();
     this.closing.signal.addEventListener("abort", end);
-    this.searching = candidates()
-      .then((list) => Promise.any(list.map((candidate) => this.probe(candidate, over))))
-      .catch(() => this.forgetFailedFallbacks())
-      .finally(() => {
-        this.closing.signal.removeEventListener("abort", end);
-        this.searching = undefined;
-      });
+    try {
+      return await work(over.signal);
+    } finally {
+      this.closing.signal.removeEventListener("abort", end);
+      end();
+    }
   }
 
   // Nothing else answers, so the addresses that have failed get another turn.
@@ -137,27 +209,38 @@ export class Nodes {
     for (const address of this.failed) if (!this.bootstrap.some((given) => given.address === address)) this.failed.delete(address);
   }
 
-  private async probe({ address, trusted }: Candidate, over: AbortController): Promise<void> {
-    await accepts(address, over.signal);
-    const given = this.bootstrap.find((endpoint) => endpoint.address === address);
-    const endpoint = given ?? this.transport.open(address);
+  // Over a connection that carries no calls.
+  private async probe({ address, trusted }: Candidate, signal: AbortSignal, skipIsolated = false): Promise<Endpoint> {
+    if (!this.spares.has(address)) await accepts(address, signal);
+    signal.throwIfAborted();
+    const spare = this.spares.get(address) ?? this.transport.open(address);
+    this.spares.set(address, spare);
     try {
-      const info = await this.transport.call<GetServerInfoResponse>(endpoint, "getServerInfo", {}, PROBE_TIMEOUT_MS, over.signal);
-      over.signal.throwIfAborted();
+      const info = await this.askInfo(spare, signal);
       if (!trusted && info.clusterId !== this.clusterId) throw new Error(`${address} belongs to another cluster`);
+      spare.isolated = info.isolated === true;
     } catch (error) {
-      if (!given) endpoint.channel.close();
+      if (!signal.aborted && this.spares.get(address) === spare && this.spares.delete(address)) spare.channel.close();
       throw error;
     }
-    over.abort();
-    this.use(endpoint);
+    if (skipIsolated && spare.isolated) throw new Error(`${address} is isolated`);
+    return spare;
+  }
+
+  // A refusal is an answer too.
+  private askInfo(endpoint: Endpoint, signal: AbortSignal): Promise<Partial<GetServerInfoResponse>> {
+    return this.transport.call<GetServerInfoResponse>(endpoint, "getServerInfo", {}, PROBE_TIMEOUT_MS, signal).catch((error) => {
+      if (error.retry !== "NEVER") throw error;
+      return {};
+    });
   }
 
   // Calls in flight on the old fallback go on.
   private use(endpoint: Endpoint): void {
-    this.fallback?.channel.close();
-    const at = this.bootstrap.indexOf(endpoint);
+    if (endpoint !== this.fallback) this.fallback?.channel.close();
+    const at = this.bootstrap.findIndex(({ address }) => address === endpoint.address);
     if (at >= 0) this.at = at;
+    else this.spares.delete(endpoint.address);
     this.fallback = at >= 0 ? undefined : endpoint;
     this.returnAt = performance.now() + REFRESH_EVERY_MS;
   }

@@ -349,12 +349,11 @@ export class Producer {
     const send = (batch: Batch): unknown =>
       requests.write(within("ProduceStreamRequest", "request", { correlationId: batch.id }, batch.request));
     const heard = new Map<bigint, ProduceStreamResponse>();
-    const silence = (this.streaming = new AbortController());
-    const silenceTimer = setTimeout(() => silence.abort(timedOut(this.topic)), ATTEMPT_MS);
-    const answers = this.brokers.stream(method, requests, silence.signal);
+    this.streaming = new AbortController();
+    const answers = this.brokers.stream(method, requests, this.streaming.signal);
     try {
       this.unanswered.forEach(send);
-      for (let oldest; (oldest = this.unanswered[0]); silenceTimer.refresh()) {
+      for (let oldest; (oldest = this.unanswered[0]); ) {
         while (this.mayAdd()) send(this.take());
         while (!heard.has(oldest.id)) {
           const next = await answers.next();
@@ -370,7 +369,6 @@ export class Producer {
       }
     } finally {
       this.streaming = undefined;
-      clearTimeout(silenceTimer);
       requests.end();
       await answers.return();
     }

@@ -8,7 +8,7 @@ import time
 from flotilla.errors import Error
 from flotilla.process import log
 
-# The timeout of one attempt, after which another node is tried: a frozen node never answers.
+# The timeout of one attempt, after which another node is tried.
 ATTEMPT_S = 5.0
 ATTEMPT_S_MAX = 60.0
 # A wait is logged once it has lasted so long.

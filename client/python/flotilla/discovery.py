@@ -1,7 +1,10 @@
-"""Which node to connect to.
+"""Which node to connect to, and the failure detector.
 
 Bootstrap addresses are tried in turn. When all have failed, the alternatives are probed at the same time, and the first
 that answers is used: each address of a DNS name, and the nodes that the cluster has advertised.
+
+A node at which calls wait is probed with GetServerInfo. It has failed if it is silent or isolated while another node, the
+witness, answers. So a paused client, or one whose own network is down, suspects no node.
 """
 
 from __future__ import annotations
@@ -10,39 +13,88 @@ import contextlib
 import queue
 import socket
 import time
-from typing import Any, Callable
+from typing import Any, Callable, Iterator
 
 import grpc
 
 from flotilla.errors import Error, Retry, error_of_call
-from flotilla.identity import Identity, bearer
+from flotilla.identity import Identity, Metadata, bearer
 from flotilla.v1 import cluster_pb2, cluster_pb2_grpc, security_pb2, security_pb2_grpc
 
 PROBE_S = 2.0
+PROBE_EVERY_S = 0.4
+SUSPECT_AFTER_S = 0.3
+SILENCE_S = 1.0
 REFRESH_EVERY_S = 60.0
 # A node that answers with transient errors for this long may be cut off from the others. An election takes less.
 ERRORS_S = 3.0
 
 _NODES = cluster_pb2.GetMetadataRequest(nodes_only=True)
+_INFO = cluster_pb2.GetServerInfoRequest()
 _NODE_IS_GONE = ("UNREACHABLE", "DEADLINE_EXCEEDED", "SHUTTING_DOWN")
 
 
 class Connection:
-    """A channel to one node, and how many calls use it."""
+    """The channels to one node, how many calls use them, and the node's health."""
 
-    def __init__(self, address: str, channel: grpc.Channel) -> None:
+    def __init__(self, address: str, open_channel: Callable[[], grpc.Channel]) -> None:
         self.address = address
-        self.channel = channel
+        self.channel = open_channel()  # closed when the node fails, which cancels its calls
+        self.spare = open_channel()  # for a probe that must not queue behind records, and calls that may not be repeated
         self.calls = 0
+        self.served_at = self.heard_at = 0.0  # the last response to a call; to a call or a probe
+        self.isolated = self.failed = self.watched = False
 
     @property
-    def get_metadata(self) -> Any:
-        return cluster_pb2_grpc.ClusterServiceStub(self.channel).GetMetadata  # type: ignore[no-untyped-call]
+    def cluster(self) -> Any:
+        return cluster_pb2_grpc.ClusterServiceStub(self.channel)  # type: ignore[no-untyped-call]
+
+    def close(self) -> None:
+        self.channel.close()
+        self.spare.close()
+
+    def served(self) -> None:
+        self.served_at = self.heard_at = time.monotonic()
+
+    def responses(self, stream: Iterator[Any]) -> Iterator[Any]:
+        for response in stream:
+            self.served()
+            yield response
+
+    def error_of(self, failure: grpc.RpcError | ValueError) -> Error:
+        """Of a call. gRPC cancels the calls of a closed channel, and raises ValueError for new ones."""
+        if self.failed and (isinstance(failure, ValueError) or failure.code() is grpc.StatusCode.CANCELLED):
+            return Error("UNREACHABLE", f"{self.address}: the node does not answer, or is isolated", Retry.IF_IDEMPOTENT)
+        if isinstance(failure, ValueError):
+            raise failure
+        return error_of_call(failure, self.address)
+
+    def probe(self, channel: grpc.Channel, metadata: Metadata, timeout: float = PROBE_S) -> Any:
+        stub = cluster_pb2_grpc.ClusterServiceStub(channel)  # type: ignore[no-untyped-call]
+        call = stub.GetServerInfo.future(_INFO, timeout=timeout, metadata=metadata)
+        call.add_done_callback(self._note_answer)
+        return call
+
+    def is_suspect(self, probed_at: float, wait_until: float) -> bool:
+        """Waits for a sign of life. An isolated node that still serves calls may have the only replica of their partition."""
+        while self.heard_at < probed_at and time.monotonic() < wait_until:
+            time.sleep(0.02)
+        return self.served_at < probed_at - PROBE_EVERY_S if self.isolated else self.heard_at < probed_at
+
+    def _note_answer(self, call: Any) -> None:
+        if _is_answered(call):
+            self.isolated = call.exception() is None and call.result().isolated
+            self.heard_at = time.monotonic()
 
     def login(self, request: security_pb2.LoginRequest, timeout: float) -> security_pb2.LoginResponse:
         stub = security_pb2_grpc.LoginServiceStub(self.channel)  # type: ignore[no-untyped-call]
         response: security_pb2.LoginResponse = stub.Login(request, timeout=timeout)
         return response
+
+
+def _is_answered(call: Any) -> bool:
+    """A refusal is a sign of life too."""
+    return not call.cancelled() and (call.exception() is None or error_of_call(call).retry is Retry.NEVER)
 
 
 def _resolve(address: str) -> list[str]:
@@ -69,17 +121,21 @@ class Discovery:
         self._failing_since: float | None = None
         self._node_is_gone = False
         self._avoided = ""  # the alternative that failed last
+        self._down: set[str] = set()  # failed nodes, until they answer a probe
         self._refresh_at = self._probe_at = 0.0
+        self.idle: dict[str, Connection] = {}  # kept for the next probe, so that a slow node causes no reconnects
 
     def connect(self, timeout: float) -> Connection:
         begin = time.monotonic()
-        if self._failed >= len(self._bootstrap) and self._node_is_gone and begin >= self._probe_at:
+        turns = self._bootstrap[self._next:] + self._bootstrap[:self._next]
+        live = [address for address in turns if address not in self._down]
+        if self._failed >= len(live) and self._node_is_gone and begin >= self._probe_at:
             self._failed = 0
-            if found := self._find_alternative(min(PROBE_S, timeout)):
+            if found := self._find_alternative(live, min(PROBE_S, timeout)):
                 return found
             # Addresses that never answer get a small share of the time.
             self._probe_at = time.monotonic() + 2 * (time.monotonic() - begin)
-        return self._dial(self._bootstrap[self._next])
+        return self._dial((live or turns)[0])
 
     def succeeded(self, connection: Connection) -> None:
         """A call was answered. Now and then this refreshes the list of nodes."""
@@ -88,9 +144,9 @@ class Discovery:
             return
         self._refresh_at = time.monotonic() + REFRESH_EVERY_S
         try:
-            self._learn(connection.get_metadata(_NODES, timeout=PROBE_S / 2, metadata=self._identity.current))
+            self._learn(connection.cluster.GetMetadata(_NODES, timeout=PROBE_S / 2, metadata=self._identity.current))
         except ValueError:
-            pass  # the client was closed meanwhile
+            pass  # the channel was closed meanwhile
         except grpc.RpcError as failure:
             if error_of_call(failure).retry is not Retry.NEVER:
                 self._refresh_at = time.monotonic() + 5 * PROBE_S
@@ -103,61 +159,80 @@ class Discovery:
         if connection.address not in self._bootstrap:
             self._avoided = connection.address
             return self._node_is_gone
-        self._next = (self._next + 1) % len(self._bootstrap)
+        self._next = (self._bootstrap.index(connection.address) + 1) % len(self._bootstrap)
         self._failed += 1
         return True
 
-    def answers(self, address: str) -> bool:
-        """Asks on a new connection, where the answer does not queue behind records on a slow link."""
-        found = self._probe({address: True}, 2 * PROBE_S)
-        if found is not None:
-            found.channel.close()
-        return found is not None
+    def witness_of_failure(self, connection: Connection) -> Connection | None:
+        """Probes a node once. None: it has not failed."""
+        probed_at = time.monotonic()
+        with contextlib.ExitStack() as probes:
+            probes.callback(connection.probe(connection.channel, self._identity.current).cancel)
+            if not connection.is_suspect(probed_at, probed_at + SUSPECT_AFTER_S):
+                return None
+            probes.callback(connection.probe(connection.spare, self._identity.current).cancel)
+            suspected_at = time.monotonic()
+            witness = self._first_to_answer(self._known_but([connection.address]), PROBE_S, connection.isolated)
+            if witness is None:
+                return None
+            # On a congested link all answers are late, so the node gets twice the time that the witness took.
+            wait = max(SILENCE_S - SUSPECT_AFTER_S, 2 * (time.monotonic() - suspected_at))
+            if not connection.is_suspect(probed_at, suspected_at + wait):
+                self.idle[witness.address] = witness
+                return None
+        self._down.add(connection.address)
+        return witness
 
     def _learn(self, answer: cluster_pb2.GetMetadataResponse) -> None:
         self._cluster_id = answer.cluster_id
         self._advertised = [node.client_address for node in answer.nodes if node.client_address]
 
-    def _find_alternative(self, timeout: float) -> Connection | None:
+    def _known_but(self, excluded: list[str]) -> dict[str, bool]:
+        """Whether each address is trusted. One that is not has to answer with the id of our cluster."""
         trusted = dict.fromkeys(self._advertised, False)
-        trusted.update((one, True) for name in self._bootstrap for one in _resolve(name))
-        for address in self._bootstrap:
-            trusted.pop(address, None)
+        trusted.update((one, True) for name in self._bootstrap for one in [name, *_resolve(name)])
+        return {address: trusted[address] for address in trusted if address not in excluded}
+
+    def _find_alternative(self, tried: list[str], timeout: float) -> Connection | None:
+        trusted = self._known_but(tried)
         if len(trusted) > 1:
             trusted.pop(self._avoided, None)
         self._avoided = ""
-        return self._probe(trusted, timeout)
+        return self._first_to_answer(trusted, timeout, False)
 
-    def _probe(self, trusted: dict[str, bool], timeout: float) -> Connection | None:
-        """The first address that answers. One that is not trusted has to answer with the id of our cluster."""
+    def _first_to_answer(self, trusted: dict[str, bool], timeout: float, skip_isolated: bool) -> Connection | None:
         finished: queue.Queue[Any] = queue.Queue()
         calls = {}
-        connections = [self._dial(address) for address in trusted]
         try:
             with contextlib.suppress(RuntimeError):  # a future needs a thread, and none starts while Python ends
-                for connection in connections:
-                    call = connection.get_metadata.future(_NODES, timeout=timeout, metadata=self._identity.current)
+                for address in trusted:
+                    connection = self.idle.pop(address, None) or self._dial(address)
+                    call = connection.probe(connection.channel, self._identity.current, timeout)
                     calls[call] = connection
                     call.add_done_callback(finished.put)
-            for _ in calls:
-                call = finished.get()
-                if self._is_usable(calls[call], call, trusted[calls[call].address]):
-                    connections.remove(calls[call])
-                    return calls[call]
+            while calls:
+                connection = calls[call := finished.get()]
+                if not self._is_usable(connection, call, trusted[connection.address]):
+                    calls.pop(call).close()
+                elif skip_isolated and connection.isolated:
+                    self.idle[connection.address] = calls.pop(call)
+                else:
+                    self._down.discard(connection.address)
+                    return calls.pop(call)
             return None
         finally:
-            for connection in connections:
-                connection.channel.close()
+            for call, connection in calls.items():
+                call.cancel()
+                self.idle[connection.address] = connection
 
     def _is_usable(self, connection: Connection, call: Any, trusted: bool) -> bool:
         if call.exception() is None:
             return trusted or call.result().cluster_id == self._cluster_id
-        error = error_of_call(call)
-        if trusted or error.reason != "UNAUTHENTICATED" or not self._identity.jwt:
-            return trusted and error.retry is Retry.NEVER  # a refusal is a sign of life
+        if trusted or error_of_call(call).reason != "UNAUTHENTICATED" or not self._identity.jwt:
+            return trusted and _is_answered(call)
         # The token has expired, and only the nodes that are probed can issue a new one.
         try:
             token = connection.login(security_pb2.LoginRequest(provider_token=self._identity.jwt), PROBE_S).token
-            return bool(connection.get_metadata(_NODES, timeout=PROBE_S, metadata=bearer(token)).cluster_id == self._cluster_id)
+            return bool(connection.cluster.GetServerInfo(_INFO, timeout=PROBE_S, metadata=bearer(token)).cluster_id == self._cluster_id)
         except grpc.RpcError:
             return False

@@ -13,15 +13,13 @@ from typing import Iterable
 
 import grpc
 
-from flotilla.errors import Error, Retry, error_of, error_of_call
+from flotilla.errors import Error, Retry, error_of
 from flotilla.process import in_flight, in_process, inherited
 from flotilla.records import TopicPartition, records_of, start_position
 from flotilla.source import WAIT_S, Loop, RecordSource, drop_buffered
 from flotilla.transport import RECEIVE_BYTES_MAX, Transport
 from flotilla.v1 import cluster_pb2, common_pb2, consume_pb2, consume_pb2_grpc
 
-# A node sends a heartbeat every 10 seconds. After a longer silence it is frozen, or the link is slow.
-SILENCE_S = 12.0
 READ_AHEAD = 4  # messages
 
 _ISOLATION_LEVELS = {
@@ -36,13 +34,16 @@ class _Subscription:
     def __init__(self, transport: Transport, request: consume_pb2.SubscribeRequest) -> None:
         self._transport = transport
         self._events: queue.Queue[consume_pb2.SubscribeResponse | Error] = queue.Queue(READ_AHEAD)
-        self._heard_at = time.monotonic()
         self._closed = False
         self._metadata = transport.identity.metadata(WAIT_S)
         with in_flight:
             self._connection = transport.acquire(WAIT_S)
             stub = consume_pb2_grpc.ConsumeServiceStub(self._connection.channel)  # type: ignore[no-untyped-call]
-            self._call = stub.Subscribe(request, metadata=self._metadata)
+            try:
+                self._call = stub.Subscribe(request, metadata=self._metadata)
+            except ValueError as failure:
+                transport.release(self._connection)
+                raise self._connection.error_of(failure) from None
         self._thread = threading.Thread(target=self._read, name="flotilla reader", daemon=True)
         self._thread.start()
 
@@ -51,7 +52,6 @@ class _Subscription:
         try:
             event = self._events.get(timeout=wait)
         except queue.Empty:
-            self._check_node()
             return None
         if isinstance(event, Error):
             raise event
@@ -69,24 +69,15 @@ class _Subscription:
         self._thread.join()
         self._transport.release(self._connection, error)
 
-    def _check_node(self) -> None:
-        if time.monotonic() - self._heard_at < SILENCE_S:
-            return
-        with in_flight:
-            if not self._transport.discovery.answers(self._connection.address):
-                raise Error("UNREACHABLE", f"{self._connection.address}: the node does not answer", Retry.SAFE)
-        self._heard_at = time.monotonic()
-
     def _read(self) -> None:
         end = Error("UNREACHABLE", f"{self._connection.address}: the stream has ended early", Retry.SAFE)
         try:
-            for event in self._call:
+            for event in self._connection.responses(self._call):
                 if self._closed:
                     return
                 self._events.put(event)
-                self._heard_at = time.monotonic()
         except grpc.RpcError as failure:
-            end = self._transport.identity.failed(self._metadata, error_of_call(failure, self._connection.address), Retry.SAFE)
+            end = self._transport.identity.failed(self._metadata, self._connection.error_of(failure), Retry.SAFE)
         self._events.put(end)
 
 

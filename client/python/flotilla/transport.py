@@ -13,7 +13,7 @@ import grpc
 from google.protobuf.message import Message
 
 from flotilla.backoff import ATTEMPT_S, Backoff
-from flotilla.discovery import Connection, Discovery
+from flotilla.discovery import PROBE_EVERY_S, Connection, Discovery
 from flotilla.errors import Error, Retry, error_of_call
 from flotilla.identity import Identity, Metadata
 from flotilla.process import in_flight, in_process, inherited
@@ -34,8 +34,8 @@ from flotilla.v1 import (
 T = TypeVar("T")
 
 RECEIVE_BYTES_MAX = 40 << 20  # the largest record a topic can allow, and its framing
-# On a slow link the answer to a ping queues behind records. The package's own calls notice a frozen node by their
-# timeouts; streams of generated stubs have only pings for that, and so a connection of their own.
+# On a slow link the answer to a ping queues behind records. The package's own calls have the failure
+# detector; streams of generated stubs have only pings, and so a connection of their own.
 PING_TIMEOUT_MS = 120_000
 STREAM_PING_TIMEOUT_MS = 4_000
 
@@ -88,14 +88,15 @@ class Transport:
         self.identity.close()
         with self._lock:
             self._closed = True
-            connections = [self._current, self._for_streams]
+            connections = [self._current, self._for_streams, *self.discovery.idle.values()]
         for connection in filter(None, connections):
-            connection.channel.close()
+            connection.close()
 
     def after_fork(self) -> None:
         self._lock = threading.RLock()  # signal handlers may re-enter
         self._connecting = threading.RLock()
-        inherited.extend(filter(None, [self._current, self._for_streams]))
+        inherited.extend(filter(None, [self._current, self._for_streams, *self.discovery.idle.values()]))
+        self.discovery.idle.clear()
         self._current = self._for_streams = None
         self.identity.start(self._login)
 
@@ -105,9 +106,13 @@ class Transport:
             with self._lock:
                 if self._closed:
                     raise Error("CLOSED", "the client is closed")
-                if self._current is not None:
-                    self._current.calls += 1
-                    return self._current
+                if (connection := self._current) is not None:
+                    connection.calls += 1
+                    if not connection.watched:
+                        connection.watched = True
+                        with contextlib.suppress(RuntimeError):  # no thread starts while Python ends
+                            threading.Thread(target=self._watch, args=[connection], name="flotilla probes", daemon=True).start()
+                    return connection
             with self._connecting:
                 if self._current is None:
                     self._current = self.discovery.connect(timeout)
@@ -121,27 +126,34 @@ class Transport:
                 self._current = None
             unused = not connection.calls and connection not in (self._current, self._for_streams)
         if unused:
-            connection.channel.close()
+            connection.close()
 
-    def call(self, method: tuple[str, Any, Any], request: Any, timeout: float) -> Any:
+    def call(self, method: tuple[str, Any, Any], request: Any, timeout: float, *, idempotent: bool = True) -> Any:
         """One attempt of a unary call."""
         deadline = time.monotonic() + timeout
-        metadata, error = self.identity.metadata(timeout), None
+        metadata = self.identity.metadata(timeout)
         timeout = max(0.01, deadline - time.monotonic())
+        with self._attempt(timeout, metadata, Retry.SAFE) as connection:
+            channel = connection.channel if idempotent else connection.spare
+            answer = channel.unary_unary(*method)(request, timeout=timeout, metadata=metadata)
+            connection.served()
+            self.discovery.succeeded(connection)
+            return answer
+
+    @contextlib.contextmanager
+    def _attempt(self, timeout: float, metadata: Metadata | None, retry: Retry) -> Iterator[Connection]:
+        """The connection for a call. Converts gRPC's errors; `retry` is the advice if the token in `metadata` is rejected."""
         with in_flight:
-            connection = self.acquire(timeout)
+            connection, error = self.acquire(timeout), None
             try:
-                answer = connection.channel.unary_unary(*method)(request, timeout=timeout, metadata=metadata)
-                self.discovery.succeeded(connection)
-                return answer
-            except grpc.RpcError as failure:
-                error = self.identity.failed(metadata, error_of_call(failure, connection.address), Retry.SAFE)
+                yield connection
+            except (grpc.RpcError, ValueError) as failure:
+                error = connection.error_of(failure)
+                error = error if metadata is None else self.identity.failed(metadata, error, retry)
+                raise error from None
             finally:
                 self.release(connection, error)
-        try:
-            raise error
-        finally:
-            del error  # its traceback leads back to it
+                del error  # its traceback leads back to it
 
     def repeat(self, attempt: Callable[[float], T], timeout: float, *, idempotent: bool = True) -> T:
         """Calls `attempt` with the seconds it has, until it succeeds, fails permanently, or the timeout is over."""
@@ -165,21 +177,14 @@ class Transport:
     ) -> Iterator[Iterator[produce_pb2.ProduceStreamResponse]]:
         """The answers of a short ProduceStream. A fork waits for its end."""
         metadata = self.identity.metadata(timeout)
-        with in_flight:
-            connection, error = self.acquire(timeout), None
+        with self._attempt(timeout, metadata, Retry.IF_IDEMPOTENT) as connection:
+            stub = produce_pb2_grpc.ProduceServiceStub(connection.channel)  # type: ignore[no-untyped-call]
+            answers = stub.ProduceStream(requests, timeout=timeout, metadata=metadata)
             try:
-                stub = produce_pb2_grpc.ProduceServiceStub(connection.channel)  # type: ignore[no-untyped-call]
-                answers = stub.ProduceStream(requests, timeout=timeout, metadata=metadata)
-                try:
-                    yield answers
-                finally:
-                    answers.cancel()
-                self.discovery.succeeded(connection)
-            except grpc.RpcError as failure:
-                error = self.identity.failed(metadata, error_of_call(failure, connection.address), Retry.IF_IDEMPOTENT)
-                raise error from None
+                yield connection.responses(answers)
             finally:
-                self.release(connection, error)
+                answers.cancel()
+            self.discovery.succeeded(connection)
 
     def open_stream(self, start: Callable[[grpc.Channel, Metadata], Any]) -> Any:
         """Starts a stream of a generated stub, at a node that has just answered if there is one."""
@@ -193,7 +198,7 @@ class Transport:
             if before is None or not before.calls or before.address != current.address:
                 self._for_streams = self._dial(current.address, STREAM_PING_TIMEOUT_MS)
                 if before is not None and not before.calls:
-                    before.channel.close()
+                    before.close()
             connection = self._for_streams
             assert connection is not None
             connection.calls += 1
@@ -207,15 +212,25 @@ class Transport:
 
     def _login(self, request: security_pb2.LoginRequest) -> security_pb2.LoginResponse:
         """One attempt."""
-        with in_flight:
-            connection, error = self.acquire(ATTEMPT_S), None
-            try:
-                return connection.login(request, ATTEMPT_S)
-            except grpc.RpcError as failure:
-                error = error_of_call(failure, connection.address)
-                raise error from None
-            finally:
-                self.release(connection, error)
+        with self._attempt(ATTEMPT_S, None, Retry.SAFE) as connection:
+            return connection.login(request, ATTEMPT_S)
+
+    def _watch(self, connection: Connection) -> None:
+        """While calls wait at a node. If it fails, they are cancelled, and their retries go to the witness."""
+        witness = None
+        while witness is None:
+            time.sleep(PROBE_EVERY_S)
+            with self._lock:
+                if self._closed or not connection.calls:
+                    connection.watched = False
+                    return
+            with in_flight, contextlib.suppress(ValueError, RuntimeError):  # the channel was closed, or Python ends
+                witness = self.discovery.witness_of_failure(connection)
+        with self._lock:
+            connection.failed = True
+            if self._current is None or self._current.address == connection.address:
+                self._current = witness
+        connection.channel.close()
 
     def _stream_ended(self, connection: Connection) -> None:
         """On gRPC's thread, which must not close the channel: that happens when the last reference is dropped."""
@@ -229,8 +244,8 @@ def _dial(
     # Newer versions of gRPC go by the second option.
     options = [*_OPTIONS, ("grpc.keepalive_timeout_ms", ping_timeout_ms), ("grpc.http2.ping_timeout_ms", ping_timeout_ms)]
     if credentials is None:
-        return Connection(address, grpc.insecure_channel(address, options))
-    return Connection(address, grpc.secure_channel(address, credentials, [*options, ("grpc.ssl_target_name_override", tls_name)]))
+        return Connection(address, lambda: grpc.insecure_channel(address, options))
+    return Connection(address, lambda: grpc.secure_channel(address, credentials, [*options, ("grpc.ssl_target_name_override", tls_name)]))
 
 
 @functools.cache
@@ -275,7 +290,8 @@ class _Channel:
                 request.CopyFrom(asked)
                 request.request_id = uuid.uuid4().hex  # it makes the call idempotent
             seconds = transport.timeout if timeout is None else timeout
-            return transport.repeat(functools.partial(once, request), seconds, idempotent=_is_idempotent(method, request))
+            idempotent = _is_idempotent(method, request)
+            return transport.repeat(functools.partial(once, request, idempotent=idempotent), seconds, idempotent=idempotent)
 
         return call
 

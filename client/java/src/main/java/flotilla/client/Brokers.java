@@ -5,6 +5,7 @@ import flotilla.v1.LoginResponse;
 import flotilla.v1.LoginServiceGrpc;
 import flotilla.v1.Retry;
 import io.grpc.CallOptions;
+import io.grpc.Channel;
 import io.grpc.Context;
 import io.grpc.Deadline;
 import io.grpc.LoadBalancerProvider;
@@ -35,7 +36,7 @@ final class Brokers {
   /** The largest record that a topic can allow, and its framing. */
   static final int RECEIVE_BYTES_MAX = 40 << 20;
   static final Duration FOREVER = Duration.ofDays(36_500);
-  /** The timeout of one attempt, after which the call fails over: the node may be frozen. */
+  /** The timeout of one attempt, after which the call fails over. */
   static final Duration ATTEMPT = Duration.ofSeconds(10);
   static final System.Logger LOG = System.getLogger("flotilla");
 
@@ -83,6 +84,7 @@ final class Brokers {
         ? MetadataUtils.newAttachHeadersInterceptor(TokenInterceptor.bearer(credential.apiKey())) : new TokenInterceptor(login));
     discovery = new Discovery(bootstrap, endpoints);
     discovery.start(); // its probes log in, which needs all fields
+    daemon("failure detector", new FailureDetector(endpoints)).start();
   }
 
   /** Where the next call goes. Throws CLOSED. */
@@ -111,9 +113,10 @@ final class Brokers {
       Endpoint endpoint = endpoint();
       try {
         Deadline limit = end.minimum(after(attempts.each));
+        Channel channel = attempts.repeatable ? endpoint.channel : endpoint.spare;
         A response = attempts.large
             ? download(endpoint, method, request, limit.timeRemaining(TimeUnit.NANOSECONDS))
-            : ClientCalls.blockingUnaryCall(endpoint.channel, method, CallOptions.DEFAULT.withDeadline(limit), request);
+            : ClientCalls.blockingUnaryCall(channel, method, CallOptions.DEFAULT.withDeadline(limit), request);
         check.accept(response);
         return response;
       } catch (StatusRuntimeException | FlotillaException thrown) {

@@ -10,7 +10,6 @@ import java.lang.System.Logger.Level;
 import java.net.Inet6Address;
 import java.net.InetAddress;
 import java.net.UnknownHostException;
-import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collection;
 import java.util.HashMap;
@@ -34,7 +33,6 @@ final class Discovery {
   private static final long REFRESH_MS_MIN = 1000;
   private static final long REFRESH_MS_MAX = 30_000;
   private static final long FIRST_LOOKUP_MS_MAX = 2000;
-  private static final Duration PROBE_TIMEOUT = Duration.ofSeconds(5);
   private static final GetMetadataRequest PROBE = GetMetadataRequest.newBuilder().setNodesOnly(true).build();
 
   private final List<String> bootstrapAddresses;
@@ -137,8 +135,7 @@ final class Discovery {
 
   private void probe(Endpoint endpoint, Set<Endpoint> probed) {
     if (probed.add(endpoint)) {
-      var options = endpoint.tracked.withDeadline(Brokers.after(PROBE_TIMEOUT)).withOption(TokenInterceptor.PROBE, true);
-      endpoint.start(ClusterServiceGrpc.getGetMetadataMethod(), PROBE, options)
+      endpoint.start(ClusterServiceGrpc.getGetMetadataMethod(), PROBE, endpoint.probeOptions())
           .whenComplete((metadata, failure) -> replies.add(new Reply(endpoint, metadata, failure)));
     }
   }

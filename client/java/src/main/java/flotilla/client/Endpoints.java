@@ -2,6 +2,7 @@ package flotilla.client;
 
 import io.grpc.ChannelCredentials;
 import io.grpc.ClientInterceptor;
+import io.grpc.ManagedChannel;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collection;
@@ -19,7 +20,7 @@ final class Endpoints {
   private final String tlsName;
   private final Map<String, Endpoint> byAddress = new HashMap<>();
   /** Shut down, but perhaps still with calls in flight. */
-  private final List<Endpoint> draining = new ArrayList<>();
+  private final List<ManagedChannel> draining = new ArrayList<>();
   private List<Endpoint> usable;
   private volatile Endpoint inUse;
   private volatile boolean closed;
@@ -35,6 +36,12 @@ final class Endpoints {
   Endpoint inUse() {
     checkOpen();
     return inUse;
+  }
+
+  /** Throws CLOSED. */
+  synchronized List<Endpoint> usable() {
+    checkOpen();
+    return usable;
   }
 
   /** The endpoint of {@code address}, which {@code name} resolves to. It is not used until it is published. */
@@ -59,6 +66,14 @@ final class Endpoints {
     }
   }
 
+  /** The failure detector's verdict. Throws CLOSED. */
+  synchronized void leave(Endpoint failed, Endpoint witness) {
+    if (usable().contains(failed) && usable.contains(witness)) {
+      inUse = inUse == failed ? witness : inUse;
+      failed.avoid();
+    }
+  }
+
   /** Goes back to a bootstrap endpoint that has responded, unless one of {@code bootstrap} is in use. */
   synchronized void failBackTo(Endpoint healthy, Collection<Endpoint> bootstrap) {
     if (!bootstrap.contains(inUse) && healthy.nanosSinceFailure() >= PENALTY_NANOS) {
@@ -68,22 +83,24 @@ final class Endpoints {
 
   /** Shuts down all other endpoints. Their calls in flight may finish. */
   synchronized void retainOnly(Collection<Endpoint> kept) {
-    draining.removeIf(endpoint -> endpoint.channel.isTerminated());
-    byAddress.values().stream().filter(endpoint -> !kept.contains(endpoint)).forEach(draining::add);
+    draining.removeIf(ManagedChannel::isTerminated);
+    byAddress.values().stream().filter(endpoint -> !kept.contains(endpoint))
+        .forEach(endpoint -> draining.addAll(List.of(endpoint.channel.shutdown(), endpoint.spare.shutdown())));
     byAddress.values().retainAll(kept);
-    draining.forEach(endpoint -> endpoint.channel.shutdown());
   }
 
   synchronized void close() {
     closed = true;
-    byAddress.values().forEach(endpoint -> endpoint.channel.shutdownNow());
-    draining.forEach(endpoint -> endpoint.channel.shutdownNow());
+    retainOnly(List.of());
+    draining.forEach(ManagedChannel::shutdownNow);
   }
 
-  /** The first endpoint without a recent failure, or else the one whose failure is the oldest. */
+  /** The first endpoint without a recent failure, or else the one whose failure is the oldest. Avoided ones come last. */
   private Endpoint best() {
-    Endpoint oldest = usable.get(0);
-    for (Endpoint endpoint : usable) {
+    List<Endpoint> live = usable.stream().filter(endpoint -> !endpoint.isAvoided()).toList();
+    List<Endpoint> candidates = live.isEmpty() ? usable : live;
+    Endpoint oldest = candidates.get(0);
+    for (Endpoint endpoint : candidates) {
       if (endpoint.nanosSinceFailure() >= PENALTY_NANOS) {
         return endpoint;
       }

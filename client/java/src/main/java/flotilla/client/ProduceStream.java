@@ -11,17 +11,11 @@ import java.util.concurrent.ConcurrentHashMap;
 
 /** One ProduceStream call. gRPC's threads store the responses here, and the producer's thread takes them. */
 final class ProduceStream extends ClientCall.Listener<ProduceStreamResponse> {
-  /** A request may take so long to upload: 200 kbit/s. The keepalive detects a frozen node earlier. */
-  private static final long UPLOAD_NANOS_PER_BYTE = 40_000;
-
   final Endpoint endpoint;
   private final ClientCall<ProduceStreamRequest, ProduceStreamResponse> call;
   private final Runnable wake;
   private final Map<Long, ProduceStreamResponse> responses = new ConcurrentHashMap<>();
-  private volatile boolean connected;
   private volatile FlotillaException ended;
-  private ProduceStreamRequest awaited;
-  private long awaitedSince;
 
   ProduceStream(Endpoint endpoint, Runnable wake) {
     this.endpoint = endpoint;
@@ -35,36 +29,18 @@ final class ProduceStream extends ClientCall.Listener<ProduceStreamResponse> {
     call.sendMessage(request);
   }
 
-  /** Null: not yet. Throws when the stream has ended or the request has timed out. */
+  /** Null: not yet. Throws when the stream has ended. */
   ProduceStreamResponse responseTo(ProduceStreamRequest request) {
     FlotillaException end = ended; // read first: responses come before the end
     ProduceStreamResponse response = responses.remove(request.getCorrelationId());
-    if (response != null) {
-      awaited = null;
-    } else if (end != null) {
+    if (response == null && end != null) {
       throw end;
-    } else if (awaited == null) {
-      awaited = request;
-      awaitedSince = System.nanoTime();
-    } else if (nanosUntilTimeout() <= 0) {
-      throw Brokers.noResponse();
     }
     return response;
   }
 
-  /** Of the request for which {@link #responseTo} has just returned null. */
-  long nanosUntilTimeout() {
-    long uploadNanos = connected ? awaited.getSerializedSize() * UPLOAD_NANOS_PER_BYTE : 0;
-    return Brokers.ATTEMPT.toNanos() + uploadNanos - endpoint.nanosSilentSince(awaitedSince);
-  }
-
   void cancel() {
     call.cancel("the producer has no more use for it", null);
-  }
-
-  @Override
-  public void onReady() {
-    connected = true;
   }
 
   @Override

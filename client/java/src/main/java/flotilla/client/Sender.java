@@ -258,7 +258,7 @@ final class Sender implements Runnable {
     }
     ProduceStreamResponse response = stream.responseTo(inFlight.getFirst().message);
     if (response == null) {
-      return stream.nanosUntilTimeout();
+      return Long.MAX_VALUE;
     }
     if (response.hasError()) {
       throw new FlotillaException(response.getError());

@@ -8,21 +8,16 @@ import flotilla.v1.SubscribeResponse;
 import io.grpc.ClientCall;
 import io.grpc.Metadata;
 import io.grpc.Status;
-import java.time.Duration;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.LinkedBlockingQueue;
 
 /** One Subscribe call. gRPC's threads queue a few messages here, and the reader's thread takes them. */
 final class Subscription extends ClientCall.Listener<SubscribeResponse> {
   private static final int READ_AHEAD_MESSAGES = 4;
-  /** A node sends a heartbeat every 10 seconds. */
-  private static final Duration SILENCE_MAX = Duration.ofSeconds(30);
 
   final Endpoint endpoint;
   private final ClientCall<SubscribeRequest, SubscribeResponse> call;
   private final BlockingQueue<Event> events = new LinkedBlockingQueue<>();
-  private long silentSince = System.nanoTime();
-  private Duration silenceMax = Brokers.ATTEMPT;
 
   /** Either {@code message} or {@code end} is null. */
   private record Event(SubscribeResponse message, FlotillaException end) {}
@@ -36,7 +31,7 @@ final class Subscription extends ClientCall.Listener<SubscribeResponse> {
     call.halfClose();
   }
 
-  /** Null after the wait. Throws when the stream has ended or the node is silent. */
+  /** Null after the wait. Throws when the stream has ended. */
   SubscribeResponse next(int waitMs) {
     Event event;
     try {
@@ -45,16 +40,11 @@ final class Subscription extends ClientCall.Listener<SubscribeResponse> {
       throw FlotillaException.interrupted();
     }
     if (event == null) {
-      if (endpoint.nanosSilentSince(silentSince) > silenceMax.toNanos()) {
-        throw Brokers.noResponse();
-      }
       return null;
     }
     if (event.end != null) {
       throw event.end;
     }
-    silentSince = System.nanoTime();
-    silenceMax = SILENCE_MAX;
     call.request(1);
     return event.message;
   }
