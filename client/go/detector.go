@@ -108,7 +108,7 @@ func (p *nodePool) isSuspect(n *node, probedAt time.Time, wait time.Duration) bo
 	for n.heardAt.Before(probedAt) && ctx.Err() == nil {
 		p.changed.wait(ctx, &p.mu)
 	}
-	if n.isolated {
+	if n.isolated && !p.readsUnreplicated.Load() {
 		return n.servedAt.Before(probedAt.Add(-probeInterval))
 	}
 	return n.heardAt.Before(probedAt)

@@ -57,6 +57,8 @@ type nodePool struct {
 	stop        context.CancelFunc
 	start       sync.Once   // nothing is resolved or dialed before the first call
 	reached     atomic.Bool // a node has accepted a connection
+	// An isolated node is not left then: it may have the only replica.
+	readsUnreplicated atomic.Bool
 
 	mu         sync.Mutex
 	nodes      map[string]*node    // by address

@@ -199,6 +199,9 @@ func (s *subscription) resolveStart(ctx context.Context, policy callPolicy) erro
 	if err != nil {
 		return err
 	}
+	if topic.ReplicationFactor == 1 {
+		s.client.nodes.readsUnreplicated.Store(true)
+	}
 	partitions := s.options.Partitions
 	if len(partitions) == 0 {
 		partitions = nil

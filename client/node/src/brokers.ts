@@ -154,7 +154,7 @@ export class Brokers {
   readonly timeoutMs: number;
   /** Closed in this order: a handler may still send, and records may be written under a lock. */
   readonly work = { consumers: new Set<Work>(), producers: new Set<Work>(), locks: new Set<Work>() };
-  private readonly nodes: Nodes;
+  readonly nodes: Nodes;
   private readonly apiKey: string = "";
   private readonly login: Login | undefined;
   private closing: Promise<void> | undefined;

@@ -56,6 +56,8 @@ export const stateOf = (endpoint: Endpoint): grpc.connectivityState => endpoint.
 export class Nodes {
   /** Set for a short time after a connection has failed. Await it before taking `current`. */
   failover: Promise<void> | undefined;
+  /** An isolated node is not left then: it may have the only replica. */
+  readsUnreplicated = false;
   private readonly bootstrap: Endpoint[];
   private at: number;
   private fallback: Endpoint | undefined;
@@ -153,7 +155,7 @@ export class Nodes {
     // Waits for a sign of life. An isolated node that still serves calls may have the only replica of their partition.
     const isSuspect = async (until: number): Promise<boolean> => {
       while (endpoint.heardAt < probedAt && performance.now() < until && !signal.aborted) await pause(20);
-      return endpoint.isolated ? endpoint.servedAt < probedAt - PROBE_EVERY_MS : endpoint.heardAt < probedAt;
+      return endpoint.isolated && !this.readsUnreplicated ? endpoint.servedAt < probedAt - PROBE_EVERY_MS : endpoint.heardAt < probedAt;
     };
     this.askInfo(endpoint, signal).then((info) => note(info.isolated === true), () => undefined);
     if (!(await isSuspect(probedAt + SUSPECT_AFTER_MS))) return;

@@ -151,7 +151,8 @@ class Subscription implements Feed {
   private async lookUpStart(once: boolean): Promise<void> {
     const how = { timeoutMs: this.brokers.timeoutMs, attemptMs: ATTEMPT_MS, once, signal: this.stopping };
     const { topics } = await this.brokers.ask<GetMetadataResponse>("getMetadata", { topics: [this.topic] }, how);
-    const { topic, partitionCount } = topics[0]!.topic!;
+    const { topic, partitionCount, replicationFactor } = topics[0]!.topic!;
+    if (replicationFactor === 1) this.brokers.nodes.readsUnreplicated = true;
     const numbers = new Set(this.options.partitions ?? Array(partitionCount).keys());
     const items = [...numbers].map((partition) => ({ topic, partition, position: this.start }));
     const request = { items, isolationLevel: this.isolationLevel };

@@ -75,11 +75,11 @@ class Connection:
         call.add_done_callback(self._note_answer)
         return call
 
-    def is_suspect(self, probed_at: float, wait_until: float) -> bool:
+    def is_suspect(self, probed_at: float, wait_until: float, may_be_isolated: bool) -> bool:
         """Waits for a sign of life. An isolated node that still serves calls may have the only replica of their partition."""
         while self.heard_at < probed_at and time.monotonic() < wait_until:
             time.sleep(0.02)
-        return self.served_at < probed_at - PROBE_EVERY_S if self.isolated else self.heard_at < probed_at
+        return self.served_at < probed_at - PROBE_EVERY_S if self.isolated and not may_be_isolated else self.heard_at < probed_at
 
     def _note_answer(self, call: Any) -> None:
         if _is_answered(call):
@@ -123,6 +123,7 @@ class Discovery:
         self._avoided = ""  # the alternative that failed last
         self._down: set[str] = set()  # failed nodes, until they answer a probe
         self._refresh_at = self._probe_at = 0.0
+        self.reads_unreplicated = False  # then an isolated node is not left: it may have the only replica
         self.idle: dict[str, Connection] = {}  # kept for the next probe, so that a slow node causes no reconnects
 
     def connect(self, timeout: float) -> Connection:
@@ -165,10 +166,10 @@ class Discovery:
 
     def witness_of_failure(self, connection: Connection) -> Connection | None:
         """Probes a node once. None: it has not failed."""
-        probed_at = time.monotonic()
+        probed_at, may_be_isolated = time.monotonic(), self.reads_unreplicated
         with contextlib.ExitStack() as probes:
             probes.callback(connection.probe(connection.channel, self._identity.current).cancel)
-            if not connection.is_suspect(probed_at, probed_at + SUSPECT_AFTER_S):
+            if not connection.is_suspect(probed_at, probed_at + SUSPECT_AFTER_S, may_be_isolated):
                 return None
             probes.callback(connection.probe(connection.spare, self._identity.current).cancel)
             suspected_at = time.monotonic()
@@ -177,7 +178,7 @@ class Discovery:
                 return None
             # On a congested link all answers are late, so the node gets twice the time that the witness took.
             wait = max(SILENCE_S - SUSPECT_AFTER_S, 2 * (time.monotonic() - suspected_at))
-            if not connection.is_suspect(probed_at, suspected_at + wait):
+            if not connection.is_suspect(probed_at, suspected_at + wait, may_be_isolated):
                 self.idle[witness.address] = witness
                 return None
         self._down.add(connection.address)

@@ -182,6 +182,7 @@ class Reader(RecordSource):
         if not self._partitions:
             topic = self._transport.cluster.GetMetadata(cluster_pb2.GetMetadataRequest(topics=[self._ref])).topics[0].topic
             self._ref = topic.topic
+            self._transport.discovery.reads_unreplicated |= topic.replication_factor == 1
             numbers = self._chosen or range(topic.partition_count)
             items = [{"topic": self._ref, "partition": number, "position": self._start} for number in numbers]
             request = consume_pb2.ListOffsetsRequest(items=items, isolation_level=self._isolation_level)

@@ -51,7 +51,7 @@ final class Brokers {
   final Set<RecordSource> consumers = ConcurrentHashMap.newKeySet();
   final Set<Worker> workers = ConcurrentHashMap.newKeySet();
   final Set<HeldLock> locks = ConcurrentHashMap.newKeySet();
-  private final Endpoints endpoints;
+  final Endpoints endpoints;
   private final Discovery discovery;
   /** Null without a JWT. */
   private final Login login;

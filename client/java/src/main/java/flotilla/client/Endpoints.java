@@ -24,6 +24,8 @@ final class Endpoints {
   private List<Endpoint> usable;
   private volatile Endpoint inUse;
   private volatile boolean closed;
+  /** An isolated node is not left then: it may have the only replica. */
+  volatile boolean readsUnreplicated;
 
   Endpoints(List<String> bootstrap, ConnectOptions options, ClientInterceptor bearer) {
     credentials = options.credentials();

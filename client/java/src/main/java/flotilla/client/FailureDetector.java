@@ -48,11 +48,12 @@ record FailureDetector(Endpoints endpoints) implements Runnable {
   }
 
   /** Waits for a sign of life. An isolated node that still serves calls may have the only replica of their partition. */
-  private static boolean isSuspect(Endpoint endpoint, long probedAt, long waitMs) throws InterruptedException {
+  private boolean isSuspect(Endpoint endpoint, long probedAt, long waitMs) throws InterruptedException {
     for (long waitedMs = 0; endpoint.heardAt - probedAt < 0 && waitedMs < waitMs; waitedMs += 20) {
       Thread.sleep(20);
     }
-    return endpoint.isolated ? probedAt - endpoint.servedAt > MILLISECONDS.toNanos(PROBE_INTERVAL_MS) : endpoint.heardAt - probedAt < 0;
+    return endpoint.isolated && !endpoints.readsUnreplicated
+        ? probedAt - endpoint.servedAt > MILLISECONDS.toNanos(PROBE_INTERVAL_MS) : endpoint.heardAt - probedAt < 0;
   }
 
   /** Null: there is none. */

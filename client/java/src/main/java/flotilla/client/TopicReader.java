@@ -48,6 +48,9 @@ public final class TopicReader extends RecordSource {
     var request = GetMetadataRequest.newBuilder().addTopics(TopicRef.newBuilder().setName(name)).build();
     Topic found = brokers.call(ClusterServiceGrpc.getGetMetadataMethod(), request, Attempts.within(brokers.timeout))
         .getTopics(0).getTopic();
+    if (found.getReplicationFactor() == 1) {
+      brokers.endpoints.readsUnreplicated = true;
+    }
     topic = found.getTopic();
     locate(allPartitions ? IntStream.range(0, found.getPartitionCount()).boxed().toList() : options.partitions,
         options.start);
