@@ -1,9 +1,10 @@
-"""Discovery of nodes, the delivery timeout, and nodes behind a proxy or a slow link."""
+"""Discovery of nodes, the failure detector, the delivery timeout, and nodes behind a proxy or a slow link."""
 
 import time
 
-from conformance import Dialog, OnNodes, in_each_language, shared_cluster
+from conformance import COMMANDS, Dialog, OnNodes, in_each_language, shared_cluster
 from nodes import Cluster, wait_until
+from pipeline import Pipeline, cluster_with_cuts
 from proxy import Proxy
 
 
@@ -39,6 +40,65 @@ class FailoverTest(OnNodes):
         producer.say("go on")
         self.assertRegex(producer.hear(), "^[A-Z_]+$")
         self.assertLess(time.monotonic() - begin, 3 + 5, "the timeout, and time to send on a busy machine")
+
+
+class FailureDetectorTest(OnNodes):
+    """The clients know one address. tests/bench/clients_bench.py measures how long their records wait."""
+
+    WAIT_S_MAX = 9  # without a failure detector, a reader waits for a timeout of at least 10 seconds
+
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster, cls.cuts = cls.enterClassContext(cluster_with_cuts())
+
+    def heal(self):
+        self.cuts.isolated = None
+        self.cluster.heal()
+
+    def pipeline(self, address):
+        self.fill(partitions=3)
+        return self.enterContext(Pipeline(COMMANDS[self.language], address, self.topic))
+
+    def assert_records_flow_after(self, fault):
+        self.addCleanup(self.heal)
+        pipeline = self.pipeline(self.nodes[2].address)
+        first = pipeline.wait_for_records().stop
+        fault(self.nodes[2])
+        self.assertLess(max(pipeline.longest_waits_s(first)), self.WAIT_S_MAX)
+        self.assertEqual(pipeline.duplicates(), 0)
+
+    @in_each_language()
+    def test_clients_leave_a_frozen_node(self):
+        self.assert_records_flow_after(lambda node: node.pause())
+
+    @in_each_language()
+    def test_clients_leave_a_node_that_is_cut_off_from_the_others(self):
+        self.assert_records_flow_after(lambda node: setattr(self.cuts, "isolated", node))
+
+    @in_each_language(but=["cpp"])
+    def test_a_reader_stays_at_an_isolated_node_that_has_the_only_replica(self):
+        self.addCleanup(self.heal)
+        self.create_topic(replication_factor=1)
+        node = self.cluster.leader_of(self.topic)
+        proxy = self.enterContext(Proxy(node.address))
+        reader = Dialog(self.start("reader", "earliest", addresses=proxy.address))
+        self.write("before")
+        reader.poll(1)
+        self.cuts.isolated = node
+        wait_until("the node is isolated", lambda: node.wait_until_it_answers().isolated)
+        for _ in range(3):  # several probes
+            reader.ask("poll")
+        self.assert_written(node.client.write(self.topic, b"after"))
+        self.assertEqual(reader.poll(1), ["0 1 after"])
+        self.assertEqual(proxy.accepted, 1)
+
+    @in_each_language()
+    def test_a_node_that_answers_each_probe_late_causes_no_reconnects(self):
+        proxy = self.enterContext(Proxy(self.nodes[2].address, delay_s=0.2))
+        pipeline = self.pipeline(proxy.address)
+        pipeline.wait_for_records(100)
+        self.assertLessEqual(proxy.accepted, 3 * 4, "a few for each of three clients")
+        self.assertEqual(pipeline.duplicates(), 0)
 
 
 class ProxyTest(OnNodes):

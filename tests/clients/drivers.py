@@ -9,6 +9,7 @@ import subprocess
 import sys
 import tempfile
 import threading
+import time
 
 HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
@@ -146,7 +147,7 @@ def commands_named(arguments):
 
 
 class Driver:
-    """A driver that runs. `lines`: all that it has printed."""
+    """A driver that runs. `lines`: all that it has printed, and `printed_at`: when."""
 
     def __init__(self, command, *arguments, **environment):
         self._errors = tempfile.NamedTemporaryFile("a")
@@ -158,7 +159,7 @@ class Driver:
             text=True,
             env={**users_environment(), **environment},
         )
-        self.lines = []
+        self.lines, self.printed_at = [], []
         self._unheard = queue.SimpleQueue()
         self._reader = threading.Thread(target=self._read, daemon=True)
         self._reader.start()
@@ -178,6 +179,7 @@ class Driver:
     def _read(self):
         for line in self.process.stdout:
             if line.endswith("\n"):  # else it was killed in the middle
+                self.printed_at.append(time.monotonic())
                 self.lines.append(line[:-1])
                 self._unheard.put(line[:-1])
         self._unheard.put(None)

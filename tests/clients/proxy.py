@@ -7,14 +7,17 @@ import time
 
 
 class Proxy:
-    """Forwards to `target`, "HOST:PORT". `bytes_per_s` limits what comes back, over all connections together."""
+    """Forwards to `target`, "HOST:PORT". `bytes_per_s` limits what comes back, over all connections together.
+    `delay_s` holds up each piece of data, in both directions."""
 
-    def __init__(self, target, host="127.0.0.1", port=0, bytes_per_s=None):
+    def __init__(self, target, host="127.0.0.1", port=0, bytes_per_s=None, delay_s=0):
         self._listener = socket.create_server((host, port))
         self.address = f"{host}:{self._listener.getsockname()[1]}"
+        self.accepted = 0  # connections
         self.refused = 0  # connections, while it was down
         self._target = target.rsplit(":", 1)
         self._bytes_per_s = bytes_per_s
+        self._delay_s = delay_s
         self._link = threading.Lock()
         self._sockets = []
         self._down = False
@@ -53,6 +56,7 @@ class Proxy:
                     self.refused += 1
                     client.close()
                     continue
+                self.accepted += 1
                 server = socket.create_connection(self._target)
                 self._sockets += [client, server]
                 for way in ((client, server, None), (server, client, self._bytes_per_s)):
@@ -63,6 +67,7 @@ class Proxy:
             sink.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             while data := source.recv(4096 if bytes_per_s else 65536):
                 self._flowing.wait()
+                time.sleep(self._delay_s)
                 if bytes_per_s:
                     with self._link:
                         time.sleep(len(data) / bytes_per_s)
