@@ -121,7 +121,7 @@ class Discovery:
         self._failing_since: float | None = None
         self._node_is_gone = False
         self._avoided = ""  # the alternative that failed last
-        self._down: set[str] = set()  # failed nodes, until they answer a probe
+        self._down: set[str] = set()  # failed nodes, until they answer again
         self._refresh_at = self._probe_at = 0.0
         self.reads_unreplicated = False  # then an isolated node is not left: it may have the only replica
         self.idle: dict[str, Connection] = {}  # kept for the next probe, so that a slow node causes no reconnects
@@ -141,6 +141,7 @@ class Discovery:
     def succeeded(self, connection: Connection) -> None:
         """A call was answered. Now and then this refreshes the list of nodes."""
         self._failed, self._failing_since = 0, None
+        self._down.discard(connection.address)
         if time.monotonic() < self._refresh_at:
             return
         self._refresh_at = time.monotonic() + REFRESH_EVERY_S
