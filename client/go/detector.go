@@ -30,6 +30,7 @@ var errNodeFailed = Error{
 
 // A call or a stream in flight.
 type call struct {
+	node       *node
 	ctx        context.Context
 	cancel     context.CancelCauseFunc
 	repeatable bool         // it is cancelled when its node fails
@@ -37,12 +38,12 @@ type call struct {
 }
 
 // The call is watched until its context ends.
-func (n *node) begin(ctx context.Context, repeatable bool) *call {
-	c := &call{repeatable: repeatable}
+func (p *nodePool) begin(ctx context.Context, n *node, repeatable bool) *call {
+	c := &call{node: n, repeatable: repeatable}
 	c.ctx, c.cancel = context.WithCancelCause(ctx)
 	c.unanswered.Store(1)
-	n.calls.Store(c, nil)
-	context.AfterFunc(c.ctx, func() { n.calls.Delete(c) })
+	p.calls.Store(c, nil)
+	context.AfterFunc(c.ctx, func() { p.calls.Delete(c) })
 	return c
 }
 
@@ -62,16 +63,22 @@ func (p *nodePool) served(n *node) {
 // With the lock held.
 func (n *node) avoided() bool { return n.heardAt.Before(n.avoidUntil) }
 
+// With the lock held. A call that waits counts for all nodes of its round robin: the next call goes to one of them.
+func (p *nodePool) isAwaited(n *node) bool {
+	for c := range p.calls.Range {
+		if c := c.(*call); c.unanswered.Load() > 0 && (c.node == n || (c.node.origin == n.origin && p.usable(n))) {
+			return true
+		}
+	}
+	return false
+}
+
 // One goroutine for each node.
 func (p *nodePool) detectFailures(n *node) {
 	defer n.spare.Close()
 	for sleep(p.ctx, probeInterval) && n.conn.GetState() != connectivity.Shutdown {
-		waiting := false
-		for c := range n.calls.Range {
-			waiting = waiting || c.(*call).unanswered.Load() > 0
-		}
 		p.mu.Lock()
-		mayBeBack := n.avoided() && time.Now().After(n.avoidUntil)
+		waiting, mayBeBack := p.isAwaited(n), n.avoided() && time.Now().After(n.avoidUntil)
 		p.mu.Unlock()
 		if waiting && p.hasFailed(n) {
 			p.leave(n)
@@ -156,8 +163,8 @@ func (p *nodePool) leave(n *node) {
 	p.mu.Lock()
 	n.avoidUntil = time.Now().Add(avoidanceMin)
 	p.mu.Unlock()
-	for c := range n.calls.Range {
-		if c := c.(*call); c.repeatable {
+	for c := range p.calls.Range {
+		if c := c.(*call); c.node == n && c.repeatable {
 			c.cancel(&errNodeFailed)
 		}
 	}

@@ -36,7 +36,6 @@ const (
 type node struct {
 	conn  *grpc.ClientConn
 	spare *grpc.ClientConn // for a probe that must not queue behind records; idle until then
-	calls sync.Map         // the keys are of type *call
 
 	// Guarded by nodePool.mu.
 	origin     origin
@@ -57,6 +56,7 @@ type nodePool struct {
 	stop        context.CancelFunc
 	start       sync.Once   // nothing is resolved or dialed before the first call
 	reached     atomic.Bool // a node has accepted a connection
+	calls       sync.Map    // in flight; the keys are of type *call
 	// An isolated node is not left then: it may have the only replica.
 	readsUnreplicated atomic.Bool
 

@@ -97,7 +97,7 @@ func (c channel) attempt(ctx context.Context, method string, request, response a
 	}
 	var trailer metadata.MD
 	options = append(slices.Clip(options), token.option(), grpc.Trailer(&trailer))
-	call := n.begin(ctx, repeatable)
+	call := c.nodes.begin(ctx, n, repeatable)
 	defer call.cancel(nil)
 	if err := n.conn.Invoke(call.ctx, method, request, response, options...); err != nil {
 		failure := call.errorFrom(err, trailer)
@@ -213,7 +213,7 @@ func (c channel) NewStream(ctx context.Context, description *grpc.StreamDesc, me
 	if picked := policyOf(options).picked; picked != nil {
 		picked(n)
 	}
-	call := n.begin(ctx, true)
+	call := c.nodes.begin(ctx, n, true)
 	opened, err := n.conn.NewStream(call.ctx, description, method, append(slices.Clip(options), token.option())...)
 	if err != nil {
 		defer call.cancel(nil)
