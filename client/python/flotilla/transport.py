@@ -14,7 +14,7 @@ from google.protobuf.message import Message
 
 from flotilla.backoff import ATTEMPT_S, Backoff
 from flotilla.discovery import PROBE_EVERY_S, Connection, Discovery
-from flotilla.errors import Error, Retry, error_of_call
+from flotilla.errors import Error, Retry
 from flotilla.identity import Identity, Metadata
 from flotilla.process import in_flight, in_process, inherited
 from flotilla.v1 import (
