@@ -162,7 +162,7 @@ class StartupTest(unittest.TestCase):
         wait_until("the gateway logs that it waits", lambda: "waiting for the cluster" in gateway.log())
         self.cluster.start()
         wait_until("the gateway logs the missing step", lambda: "flotilla cluster init" in gateway.log())
-        host, _, port = gateway.http_address.rpartition(":")
+        host, _, port = gateway.metrics_address.rpartition(":")
         with socket.create_connection((host, int(port)), PATIENCE_S) as probe, probe.makefile("rb") as response:
             probe.sendall(b"GET /healthz HTTP/1.1\r\n\r\n")
             self.assertRegex(response.read(), rb"(?s)^HTTP/1.1 200 .*Connection: close")
