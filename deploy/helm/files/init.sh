@@ -96,7 +96,7 @@ add_provider() {
   jq --arg name "$1" '.providers[$name]' $PLAN >/tmp/provider &&
     jq -j '.caCertificates // ""' /tmp/provider >/tmp/provider.crt &&
     jq -j '.keys // ""' /tmp/provider >/tmp/provider.jwks &&
-    options=$(jq -r 'def option(name; value): value | select(. != null and . != "") | "--\(name)=\(.)";
+    options=$(jq -r 'def option($name; value): value | select(. != null and . != "") | "--\($name)=\(.)";
       [(select(.inCluster) | "--in-cluster"), option("issuer"; .issuer), option("audience"; .audience, .otherAudiences[]?),
        option("name-claim"; .nameClaim), option("groups-claim"; .groupsClaim), option("client-id"; .clientId), option("scope"; .scope),
        option("fallback-name-claim"; .fallbackNameClaim), option("identity-claim"; .identityClaim), option("prompt"; .prompt),
