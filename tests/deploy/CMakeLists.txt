@@ -17,10 +17,10 @@ if(TARGET flotillad AND TARGET flotilla_cli)
   flotilla_python_test(deploy_torture_test SCRIPT torture_test.py ARGUMENTS --rounds 10 LABEL deploy TIMEOUT 900 ENVIRONMENT ${programs})
 
   # The timeouts allow for building the earlier commit.
-  foreach(commit bd453d27 8998e06)
+  foreach(commit 2a479698 bd453d27 8998e06)
     flotilla_python_test(upgrade_from_${commit}_test SCRIPT upgrade_test.py ARGUMENTS ${commit} LABEL upgrade TIMEOUT 3600
                          ENVIRONMENT ${programs})
   endforeach()
-  flotilla_python_test(upgrade_mixed_versions_test SCRIPT ../cluster/maintenance/mixed_versions_test.py ARGUMENTS bd453d27 LABEL upgrade TIMEOUT 3600
-                       ENVIRONMENT ${programs})
+  flotilla_python_test(upgrade_mixed_versions_test SCRIPT ../cluster/maintenance/mixed_versions_test.py ARGUMENTS 2a479698 LABEL upgrade
+                       TIMEOUT 3600 ENVIRONMENT ${programs})
 endif()

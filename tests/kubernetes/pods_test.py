@@ -169,7 +169,7 @@ class ChartTest(unittest.TestCase):
         self.assertIn("static/bob", as_user(offline.token("bob"), "auth", "whoami"))
         self.assertIn(TOPIC, as_user(ann, "topic", "list"))
 
-        self.upgrade_providers(corp={**corp, "roles": []}, static=static)
+        self.upgrade_providers(corp={**corp, "roles": [], "requireRole": False}, static=static)
         self.assertNotIn(TOPIC, as_user(ann, "topic", "list"))
 
         with self.assertRaisesRegex(AssertionError, "(?i)job.*failed"):
