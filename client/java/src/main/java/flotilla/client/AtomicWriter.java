@@ -1,6 +1,5 @@
 package flotilla.client;
 
-import flotilla.client.Brokers.Attempts;
 import flotilla.v1.CommitRequest;
 import flotilla.v1.CommitResponse;
 import flotilla.v1.ProduceRequest;
@@ -44,7 +43,7 @@ final class AtomicWriter {
         .addAllWrites(writes).setTransactionalId(transactionalId).setSequence(nextSequence()).build();
     CommitResponse response;
     try {
-      response = brokers.call(TransactionServiceGrpc.getCommitMethod(), request, Attempts.within(brokers.timeout));
+      response = brokers.call(TransactionServiceGrpc.getCommitMethod(), request);
     } catch (FlotillaException failure) {
       throw failure.isTransient()
           ? failure.prefixed("the transaction may or may not be committed: ", Retry.RETRY_IF_IDEMPOTENT) : failure;

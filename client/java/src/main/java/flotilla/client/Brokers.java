@@ -99,6 +99,11 @@ final class Brokers {
     discovery.refreshSoon();
   }
 
+  /** An idempotent call within the client's timeout. */
+  <Q, A> A call(MethodDescriptor<Q, A> method, Q request) {
+    return call(method, request, Attempts.within(timeout));
+  }
+
   /**
    * Retries until there is a response, the timeout expires, the gRPC context is cancelled, or the error is permanent.
    */
@@ -177,12 +182,21 @@ final class Brokers {
     return Math.max(failure.retryAfter().toMillis(), ThreadLocalRandom.current().nextLong(most / 2, most));
   }
 
-  static void sleep(long ms) {
+  interface Wait {
+    void run() throws InterruptedException;
+  }
+
+  /** An interrupt ends the wait with CANCELLED. */
+  static void interruptibly(Wait wait) {
     try {
-      Thread.sleep(ms);
+      wait.run();
     } catch (InterruptedException interruption) {
       throw FlotillaException.interrupted();
     }
+  }
+
+  static void sleep(long ms) {
+    interruptibly(() -> Thread.sleep(ms));
   }
 
   static Deadline after(Duration time) {

@@ -179,8 +179,7 @@ public final class CompactedTopic {
 
   private Writer newWriter() {
     InitProducerRequest request = InitProducerRequest.newBuilder().setTopic(topic).build();
-    return new Writer(
-        brokers.call(ProduceServiceGrpc.getInitProducerMethod(), request, Attempts.within(brokers.timeout)), 0);
+    return new Writer(brokers.call(ProduceServiceGrpc.getInitProducerMethod(), request), 0);
   }
 
   private ConsumedRecord consumed(StoredRecord stored) {

@@ -63,12 +63,9 @@ final class Discovery {
 
   /** Until the names are resolved, gRPC would choose among their addresses, and not fail over from a frozen one. */
   void awaitFirstLookup() {
-    try {
-      if (firstLookup.getCount() > 0 && !firstLookup.await(FIRST_LOOKUP_MS_MAX, MILLISECONDS)) {
-        firstLookup.countDown();
-      }
-    } catch (InterruptedException interruption) {
-      throw FlotillaException.interrupted();
+    if (firstLookup.getCount() > 0) {
+      Brokers.interruptibly(() -> firstLookup.await(FIRST_LOOKUP_MS_MAX, MILLISECONDS));
+      firstLookup.countDown(); // after a timeout, later calls do not wait again
     }
   }
 

@@ -6,6 +6,8 @@ import io.grpc.ManagedChannel;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collection;
+import java.util.Collections;
+import java.util.Comparator;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
@@ -101,16 +103,8 @@ final class Endpoints {
   private Endpoint best() {
     List<Endpoint> live = usable.stream().filter(endpoint -> !endpoint.isAvoided()).toList();
     List<Endpoint> candidates = live.isEmpty() ? usable : live;
-    Endpoint oldest = candidates.get(0);
-    for (Endpoint endpoint : candidates) {
-      if (endpoint.nanosSinceFailure() >= PENALTY_NANOS) {
-        return endpoint;
-      }
-      if (endpoint.nanosSinceFailure() > oldest.nanosSinceFailure()) {
-        oldest = endpoint;
-      }
-    }
-    return oldest;
+    return Collections.max(candidates,
+        Comparator.comparingLong(endpoint -> Math.min(endpoint.nanosSinceFailure(), PENALTY_NANOS)));
   }
 
   private void checkOpen() {

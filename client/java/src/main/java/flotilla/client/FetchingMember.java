@@ -102,8 +102,7 @@ final class FetchingMember extends Member {
   private Optional<TopicRef> topicRef(String name) {
     var request = GetMetadataRequest.newBuilder().addTopics(TopicRef.newBuilder().setName(name)).build();
     try {
-      var response = calls.brokers.call(
-          ClusterServiceGrpc.getGetMetadataMethod(), request, Attempts.within(calls.brokers.timeout));
+      var response = calls.brokers.call(ClusterServiceGrpc.getGetMetadataMethod(), request);
       return Optional.of(response.getTopics(0).getTopic().getTopic());
     } catch (FlotillaException failure) {
       if (failure.isTransient()) {
@@ -265,11 +264,9 @@ final class FetchingMember extends Member {
   }
 
   private void reportLosses() {
-    if (!unreportedLosses.isEmpty()) {
-      List<TopicPartition> lost = List.copyOf(unreportedLosses);
-      unreportedLosses.clear();
-      notify(options.onLost, lost);
-    }
+    List<TopicPartition> lost = List.copyOf(unreportedLosses);
+    unreportedLosses.clear();
+    notify(options.onLost, lost);
   }
 
   private static void notify(Consumer<List<TopicPartition>> callback, Collection<TopicPartition> partitions) {

@@ -1,6 +1,5 @@
 package flotilla.client;
 
-import flotilla.client.Brokers.Attempts;
 import flotilla.v1.CommitRequest;
 import flotilla.v1.CommitResponse;
 import flotilla.v1.TransactionServiceGrpc;
@@ -72,10 +71,8 @@ public final class GroupConsumer extends RecordSource {
         return; // close did not wait for the body
       }
     }
-    Brokers brokers = calls.brokers;
     try {
-      CommitResponse response =
-          brokers.call(TransactionServiceGrpc.getCommitMethod(), request.build(), Attempts.within(brokers.timeout));
+      CommitResponse response = calls.brokers.call(TransactionServiceGrpc.getCommitMethod(), request.build());
       if (!response.getCommitted()) {
         calls.warn("a batch was not committed: " + response.getMessage());
       }
@@ -100,19 +97,9 @@ public final class GroupConsumer extends RecordSource {
   }
 
   @Override
-  boolean exhausted() {
-    return false;
-  }
-
-  @Override
   void requirePartitions() {
     checkOpen();
     fetchingMember().ensureJoined();
-  }
-
-  @Override
-  void positionsChanged() {
-    // The next Fetch reads the positions.
   }
 
   @Override

@@ -4,7 +4,6 @@ import static java.util.concurrent.TimeUnit.MILLISECONDS;
 import static java.util.concurrent.TimeUnit.NANOSECONDS;
 
 import com.google.protobuf.ByteString;
-import flotilla.client.Brokers.Attempts;
 import flotilla.v1.Job;
 import flotilla.v1.Outcome;
 import flotilla.v1.OutcomeKind;
@@ -214,9 +213,8 @@ final class Leases {
     }
     List<NamedOutcome> last = takeUnsent();
     if (!last.isEmpty()) {
-      Brokers brokers = settles.brokers;
-      report(last, brokers.call(QueueServiceGrpc.getSettleMethod(), settleRequest(last, List.of()),
-          Attempts.within(brokers.timeout)).getResultsList());
+      SettleResponse response = settles.brokers.call(QueueServiceGrpc.getSettleMethod(), settleRequest(last, List.of()));
+      report(last, response.getResultsList());
     }
   }
 
@@ -227,11 +225,7 @@ final class Leases {
       if (leftNanos <= 0 || (!unsent.isEmpty() && !mayTake())) {
         return true;
       }
-      try {
-        NANOSECONDS.timedWait(this, leftNanos);
-      } catch (InterruptedException interruption) {
-        throw FlotillaException.interrupted();
-      }
+      Brokers.interruptibly(() -> NANOSECONDS.timedWait(this, leftNanos));
     }
     return false;
   }

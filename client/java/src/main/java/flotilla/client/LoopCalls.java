@@ -77,11 +77,7 @@ final class LoopCalls {
 
   /** Returns early when stopped. */
   void sleep(long ms) {
-    try {
-      stopped.await(ms, MILLISECONDS);
-    } catch (InterruptedException interruption) {
-      throw FlotillaException.interrupted();
-    }
+    Brokers.interruptibly(() -> stopped.await(ms, MILLISECONDS));
   }
 
   void stop() {

@@ -49,7 +49,7 @@ final class RecordBuffer {
   /** Returns whether the next batch is due earlier than it was. */
   synchronized boolean add(PendingRecord entry, boolean waitForRoom) {
     while (waitForRoom && !closed && usedBytes > 0 && usedBytes + entry.bytes() + OVERHEAD_BYTES > bufferBytes) {
-      await(Long.MAX_VALUE);
+      Brokers.interruptibly(this::wait);
     }
     if (closed) {
       throw FlotillaException.closed("producer");
@@ -140,7 +140,7 @@ final class RecordBuffer {
   /** Waits until so many records are settled. Returns how many of them are unfinished at the deadline. */
   synchronized long awaitSettled(long records, Deadline end) {
     while (settled < records && !end.isExpired()) {
-      await(end.timeRemaining(NANOSECONDS));
+      Brokers.interruptibly(() -> NANOSECONDS.timedWait(this, end.timeRemaining(NANOSECONDS)));
     }
     return unsettled.stream().limit(Math.max(0, records - settled)).filter(entry -> !entry.finished).count();
   }
@@ -170,13 +170,5 @@ final class RecordBuffer {
 
   synchronized boolean isFinished() {
     return closed && settled == added;
-  }
-
-  private void await(long nanos) {
-    try {
-      NANOSECONDS.timedWait(this, nanos);
-    } catch (InterruptedException interruption) {
-      throw FlotillaException.interrupted();
-    }
   }
 }

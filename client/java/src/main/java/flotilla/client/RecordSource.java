@@ -185,13 +185,17 @@ public abstract sealed class RecordSource implements Iterable<ConsumedRecord>, A
   abstract boolean refill(int waitMs);
 
   /** No record will follow. */
-  abstract boolean exhausted();
+  boolean exhausted() {
+    return false;
+  }
 
   /** Makes {@code records.partitions} valid. */
-  abstract void requirePartitions();
+  void requirePartitions() {
+    checkOpen();
+  }
 
-  /** After a seek, a pause or a resume. */
-  abstract void positionsChanged();
+  /** After a seek, a pause or a resume. A consumer needs nothing: its next Fetch reads the positions. */
+  void positionsChanged() {}
 
   /** A new loop begins, and the previous loop has not processed its current records. */
   abstract void loopWasLeft();

@@ -2,7 +2,6 @@ package flotilla.client;
 
 import static java.util.concurrent.TimeUnit.NANOSECONDS;
 
-import flotilla.client.Brokers.Attempts;
 import flotilla.v1.CoordinationServiceGrpc;
 import flotilla.v1.InitProducerRequest;
 import flotilla.v1.InitProducerResponse;
@@ -89,12 +88,12 @@ final class Sender implements Runnable {
     compression = options.compression;
     compression.checkAvailable();
     common.setTopic(TopicRef.newBuilder().setName(topic));
-    adopt(brokers.call(ProduceServiceGrpc.getInitProducerMethod(), initRequest(), Attempts.within(brokers.timeout)));
+    adopt(brokers.call(ProduceServiceGrpc.getInitProducerMethod(), initRequest()));
     if (options.fence != null) {
       common.setFence(options.fence);
       RaiseFenceRequest request = RaiseFenceRequest.newBuilder()
           .setName(options.fence.getName()).setToken(options.fence.getToken()).setTopic(common.getTopic()).build();
-      brokers.call(CoordinationServiceGrpc.getRaiseFenceMethod(), request, Attempts.within(brokers.timeout));
+      brokers.call(CoordinationServiceGrpc.getRaiseFenceMethod(), request);
     }
   }
 
@@ -146,7 +145,7 @@ final class Sender implements Runnable {
       addRequest(buffer.take());
       return 0;
     }
-    return inFlight.isEmpty() ? dueNanos : Math.min(dueNanos, receive());
+    return !inFlight.isEmpty() && receive() ? 0 : dueNanos;
   }
 
   private boolean mayAddRequest() {
@@ -250,15 +249,15 @@ final class Sender implements Runnable {
     latestPartitions = partitions;
   }
 
-  /** Handles the response to the oldest request. Returns how many nanoseconds to wait for it. */
-  private long receive() {
+  /** Handles the response to the oldest request. Returns false if it has not arrived yet. */
+  private boolean receive() {
     if (stream == null) {
       stream = new ProduceStream(brokers.endpoint(), this::wake);
       inFlight.forEach(request -> stream.send(request.message));
     }
     ProduceStreamResponse response = stream.responseTo(inFlight.getFirst().message);
     if (response == null) {
-      return Long.MAX_VALUE;
+      return false;
     }
     if (response.hasError()) {
       throw new FlotillaException(response.getError());
@@ -268,7 +267,7 @@ final class Sender implements Runnable {
     } finally {
       buffer.settle();
     }
-    return 0;
+    return true;
   }
 
   /** Throws if a batch has a transient error. The whole request is then resent, and the rest is deduplicated. */

@@ -34,7 +34,7 @@ record TokenInterceptor(Login login) implements ClientInterceptor {
     if (method.getFullMethodName().equals(LoginServiceGrpc.getLoginMethod().getFullMethodName())) {
       return next.newCall(method, options);
     }
-    Credentials credentials = new Credentials(login);
+    Credentials credentials = new Credentials();
     ClientCall<Q, A> call = next.newCall(method, options.withCallCredentials(credentials));
     // Earlier requests of a stream may have been applied.
     Retry retry = method.getType() == MethodDescriptor.MethodType.UNARY ? Retry.RETRY_SAFE : Retry.RETRY_IF_IDEMPOTENT;
@@ -47,14 +47,9 @@ record TokenInterceptor(Login login) implements ClientInterceptor {
   }
 
   /** Of one call. gRPC holds the call back until there is a token, and still applies its deadline. */
-  private static final class Credentials extends CallCredentials {
-    private final Login login;
+  private final class Credentials extends CallCredentials {
     /** Null: the call has no token. */
     private volatile String sent;
-
-    Credentials(Login login) {
-      this.login = login;
-    }
 
     @Override
     public void applyRequestMetadata(RequestInfo request, Executor executor, MetadataApplier applier) {
@@ -69,7 +64,7 @@ record TokenInterceptor(Login login) implements ClientInterceptor {
     }
   }
 
-  private static final class Rejections<A> extends SimpleForwardingClientCallListener<A> {
+  private final class Rejections<A> extends SimpleForwardingClientCallListener<A> {
     private final Credentials credentials;
     private final Retry retry;
 
@@ -85,7 +80,7 @@ record TokenInterceptor(Login login) implements ClientInterceptor {
     public void onMessage(A message) {
       if (message instanceof ProduceStreamResponse response
           && response.getError().getReason() == ErrorReason.ERROR_REASON_UNAUTHENTICATED) {
-        credentials.login.drop(credentials.sent);
+        login.drop(credentials.sent);
         super.onMessage((A) response.toBuilder().setError(response.getError().toBuilder().setRetry(retry)).build());
       } else {
         super.onMessage(message);
@@ -95,7 +90,7 @@ record TokenInterceptor(Login login) implements ClientInterceptor {
     @Override
     public void onClose(Status status, Metadata trailers) {
       if (status.getCode() == Status.Code.UNAUTHENTICATED && credentials.sent != null) {
-        credentials.login.drop(credentials.sent);
+        login.drop(credentials.sent);
         super.onClose(status.withCause(FlotillaException.endOfCall(status, trailers).prefixed("", retry)), trailers);
       } else {
         super.onClose(status, trailers);

@@ -46,8 +46,7 @@ public final class TopicReader extends RecordSource {
     isolationLevel = options.isolationLevel;
     allPartitions = options.partitions.isEmpty();
     var request = GetMetadataRequest.newBuilder().addTopics(TopicRef.newBuilder().setName(name)).build();
-    Topic found = brokers.call(ClusterServiceGrpc.getGetMetadataMethod(), request, Attempts.within(brokers.timeout))
-        .getTopics(0).getTopic();
+    Topic found = brokers.call(ClusterServiceGrpc.getGetMetadataMethod(), request).getTopics(0).getTopic();
     if (found.getReplicationFactor() == 1) {
       brokers.endpoints.readsUnreplicated = true;
     }
@@ -94,11 +93,6 @@ public final class TopicReader extends RecordSource {
       calls.failed(endpoint, start, failure);
     }
     return true;
-  }
-
-  @Override
-  void requirePartitions() {
-    checkOpen();
   }
 
   @Override

@@ -1,6 +1,5 @@
 package flotilla.client;
 
-import flotilla.client.Brokers.Attempts;
 import flotilla.v1.CommitRequest;
 import flotilla.v1.Outcome;
 import flotilla.v1.OutcomeKind;
@@ -130,8 +129,7 @@ public final class Worker {
     CommitRequest request =
         CommitRequest.newBuilder().addAllWrites(writes).setQueue(queue).addReceipts(leased.getReceipt()).build();
     try {
-      if (!brokers.call(TransactionServiceGrpc.getCommitMethod(), request, Attempts.within(brokers.timeout))
-          .getCommitted()) {
+      if (!brokers.call(TransactionServiceGrpc.getCommitMethod(), request).getCommitted()) {
         Brokers.LOG.log(Level.WARNING, "queue {0}: job {1} is stale, and its transaction was not committed",
             queue, Job.nameOf(leased));
       }
