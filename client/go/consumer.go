@@ -89,11 +89,16 @@ func (c *Client) Consume(ctx context.Context, group, topic string, handle func(c
 //
 // The handler's context continues the record's trace. It is not cancelled with ctx, so that a shutdown lets the current
 // record finish.
-func (c *Consumer) Run(ctx context.Context, handle func(context.Context, Record) error) (err error) {
+func (c *Consumer) Run(ctx context.Context, handle func(context.Context, Record) error) error {
 	uncancelled := context.WithoutCancel(ctx)
-	for record, failure := range c.Records(ctx) {
+	return handleAndClose(c, c.Records(ctx), func(record Record) error { return handle(record.Context(uncancelled), record) })
+}
+
+// Handles records or batches until the first error, and then closes the consumer.
+func handleAndClose[T any](c *Consumer, loop iter.Seq2[T, error], handle func(T) error) (err error) {
+	for next, failure := range loop {
 		if err = failure; err == nil {
-			err = handle(record.Context(uncancelled), record)
+			err = handle(next)
 		}
 		if err != nil {
 			break
@@ -136,20 +141,20 @@ func (c *Consumer) Seek(ctx context.Context, partition TopicPartition, offset in
 	if err := checkSeekOffset(offset); err != nil {
 		return err
 	}
-	return c.withAssigned(ctx, []TopicPartition{partition}, func(p *assigned) { c.member.seek(p, offset) })
+	return c.withAssigned(ctx, []TopicPartition{partition}, func(_ TopicPartition, p *assigned) { c.member.seek(p, offset) })
 }
 
 // Pause holds back the records of assigned partitions until Resume, or until a rebalance takes the partition away. The
 // consumer keeps them as long as it polls.
 func (c *Consumer) Pause(ctx context.Context, partitions ...TopicPartition) error {
-	return c.withAssigned(ctx, partitions, func(p *assigned) {
+	return c.withAssigned(ctx, partitions, func(_ TopicPartition, p *assigned) {
 		p.paused, p.position = true, c.member.buffer.drop(p.name, p.position)
 	})
 }
 
 // Resume continues with the first record that Pause held back.
 func (c *Consumer) Resume(ctx context.Context, partitions ...TopicPartition) error {
-	return c.withAssigned(ctx, partitions, func(p *assigned) { p.paused = false })
+	return c.withAssigned(ctx, partitions, func(_ TopicPartition, p *assigned) { p.paused = false })
 }
 
 // Assignment returns the partitions that the consumer owns now, in order.
@@ -179,20 +184,11 @@ func (c *Consumer) Close() error {
 	return c.poller.close()
 }
 
-// Changes all the partitions, or none.
-func (c *Consumer) withAssigned(ctx context.Context, partitions []TopicPartition, change func(*assigned)) error {
+func (c *Consumer) withAssigned(ctx context.Context, partitions []TopicPartition, change func(TopicPartition, *assigned)) error {
 	return c.poller.do(func() error {
 		if err := c.member.needAssignment(ctx); err != nil {
 			return err
 		}
-		for _, partition := range partitions {
-			if c.member.partitions[partition] == nil {
-				return errNotAssigned(partition)
-			}
-		}
-		for _, partition := range partitions {
-			change(c.member.partitions[partition])
-		}
-		return nil
+		return changeAll(c.member.partitions, partitions, change)
 	})
 }

@@ -62,13 +62,9 @@ func (p *nodePool) keepRefreshing(refresh func(context.Context) bool) {
 }
 
 func (p *nodePool) refreshMetadata(ctx context.Context) bool {
-	token, failure := p.bearer(ctx)
+	token, n, failure := p.prepare(ctx)
 	if failure != nil {
 		return !failure.transient()
-	}
-	n, failure := p.pick(ctx)
-	if failure != nil {
-		return false
 	}
 	cluster, failure := n.getMetadata(ctx, token)
 	if failure != nil {

@@ -68,12 +68,8 @@ func (l *leases) change(apply func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	apply()
-	for _, wake := range []chan struct{}{l.wakeTaker, l.wakeSettler} {
-		select {
-		case wake <- struct{}{}:
-		default:
-		}
-	}
+	wakeUp(l.wakeTaker)
+	wakeUp(l.wakeSettler)
 }
 
 // Waits until `holds`, which is called with the lock held, or until the timeout (nil: none). False: the worker is stopped.

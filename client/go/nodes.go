@@ -259,10 +259,5 @@ func (s *signal) wait(ctx context.Context, held *sync.Mutex) bool {
 	next := s.next()
 	held.Unlock()
 	defer held.Lock()
-	select {
-	case <-next:
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return waitFor(ctx, next)
 }

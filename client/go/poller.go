@@ -252,10 +252,7 @@ func milliseconds(duration time.Duration) *int32 {
 // Waits until the running loop has ended, unless its handler is the caller.
 func (p *poller) awaitLoop(ctx context.Context) {
 	if running := p.loop.Load(); running != nil && running.goroutine != goroutineID() {
-		select {
-		case <-running.ended:
-		case <-ctx.Done():
-		}
+		waitFor(ctx, running.ended)
 	}
 }
 
@@ -292,8 +289,17 @@ func (b *recordBuffer) drop(partition TopicPartition, position int64) int64 {
 	return position
 }
 
-func errNotAssigned(partition TopicPartition) *Error {
-	return newError(flotillav1.ErrorReason_ERROR_REASON_PARTITION_NOT_FOUND, "partition %v is not assigned; see Assignment", partition)
+// Changes all the partitions, or none if one is not assigned.
+func changeAll[T any](states map[TopicPartition]*T, partitions []TopicPartition, change func(TopicPartition, *T)) error {
+	for _, partition := range partitions {
+		if states[partition] == nil {
+			return newError(flotillav1.ErrorReason_ERROR_REASON_PARTITION_NOT_FOUND, "partition %v is not assigned; see Assignment", partition)
+		}
+	}
+	for _, partition := range partitions {
+		change(partition, states[partition])
+	}
+	return nil
 }
 
 func checkSeekOffset(offset int64) error {

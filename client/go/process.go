@@ -2,7 +2,6 @@ package flotilla
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"time"
 
@@ -29,23 +28,14 @@ type ProcessOptions struct {
 // It returns nil when ctx ends or the client is closed. It returns the first error of body, or a permanent error of a
 // commit; nothing of that batch is committed. The context of body is not cancelled with ctx, so that a shutdown lets the
 // current batch finish.
-func (c *Client) Process(ctx context.Context, options ProcessOptions, body func(context.Context, []Record, *Transaction) error) (err error) {
+func (c *Client) Process(ctx context.Context, options ProcessOptions, body func(context.Context, []Record, *Transaction) error) error {
 	consumer := c.Consumer(options.Group, options.Topics, &ConsumerOptions{Start: options.Start, MaxRecords: options.MaxRecords,
 		Session: options.Session, HandlingMax: options.HandlingMax, Instance: options.Instance, OnNotice: options.OnNotice})
 	consumer.member.transactional = true
 	uncancelled := context.WithoutCancel(ctx)
-	for batch, failure := range consumer.Batches(ctx) {
-		if err = failure; err == nil {
-			err = consumer.transact(uncancelled, func(t *Transaction) error { return body(uncancelled, batch, t) })
-		}
-		if err != nil {
-			break
-		}
-	}
-	if closeErr := consumer.Close(); closeErr != nil {
-		return errors.Join(err, closeErr)
-	}
-	return err
+	return handleAndClose(consumer, consumer.Batches(ctx), func(batch []Record) error {
+		return consumer.transact(uncancelled, func(t *Transaction) error { return body(uncancelled, batch, t) })
+	})
 }
 
 // Commits the last Poll response together with what body sends. Whatever the outcome, the next Poll starts at the
@@ -65,8 +55,7 @@ func (c *Consumer) transact(ctx context.Context, body func(*Transaction) error) 
 	if err == nil && !response.Committed {
 		slog.Warn("flotilla: a batch was not committed", "group", request.Group, "reason", response.Message)
 	}
-	var failure *Error
-	if errors.As(err, &failure) && failure.transient() {
+	if transientError(err) != nil {
 		slog.Warn("flotilla: a commit failed; its batch is redelivered unless it was committed", "group", request.Group, "error", err)
 		return nil
 	}

@@ -219,7 +219,7 @@ func (p *Producer) Flush(ctx context.Context) error {
 	defer p.mu.Unlock()
 	until := p.taken
 	p.hurry = max(p.hurry, until)
-	p.wakeUp()
+	wakeUp(p.wake)
 	for p.settled < until {
 		if !p.changed.wait(ctx, &p.mu) {
 			return fmt.Errorf("%d records are unanswered: %w", until-p.settled, gaveUp(ctx, nil))
@@ -304,7 +304,7 @@ func (p *Producer) take(ctx context.Context, delivery *Delivery, records []Recor
 	p.waiting = append(p.waiting, entries...)
 	p.bytes += bytes
 	p.taken += int64(len(entries))
-	p.wakeUp()
+	wakeUp(p.wake)
 	return nil
 }
 
@@ -324,9 +324,10 @@ func (p *Producer) awaitBufferSpace(ctx context.Context, bytes int, sentAt time.
 	return ErrClosed
 }
 
-func (p *Producer) wakeUp() {
+// The channel holds one wake-up.
+func wakeUp(wake chan<- struct{}) {
 	select {
-	case p.wake <- struct{}{}:
+	case wake <- struct{}{}:
 	default:
 	}
 }

@@ -118,7 +118,7 @@ func (r *Reader) Stop() { r.poller.stop() }
 // Close stops the reader and closes its stream.
 func (r *Reader) Close() error { return r.poller.close() }
 
-// Changes all the partitions, or none. The next fetch opens a new stream.
+// The next fetch opens a new stream.
 func (r *Reader) withCursors(ctx context.Context, partitions []TopicPartition, change func(TopicPartition, *cursor)) error {
 	r.poller.mu.Lock()
 	defer r.poller.mu.Unlock()
@@ -126,13 +126,8 @@ func (r *Reader) withCursors(ctx context.Context, partitions []TopicPartition, c
 	if err := s.resolveStart(ctx, callPolicy{}); err != nil {
 		return err
 	}
-	for _, partition := range partitions {
-		if s.cursors[partition] == nil {
-			return errNotAssigned(partition)
-		}
-	}
-	for _, partition := range partitions {
-		change(partition, s.cursors[partition])
+	if err := changeAll(s.cursors, partitions, change); err != nil {
+		return err
 	}
 	return s.release()
 }
@@ -252,7 +247,10 @@ func (s *subscription) receive(ctx context.Context, wait time.Duration) error {
 			select {
 			case event = <-s.events:
 			case <-timeout:
-				return s.connecting()
+				if s.events != nil && !s.started { // silence is a success only on a stream that has started
+					return errConnecting
+				}
+				return nil
 			case <-ctx.Done():
 				return nil
 			}
@@ -264,14 +262,6 @@ func (s *subscription) receive(ctx context.Context, wait time.Duration) error {
 		}
 	}
 	return nil
-}
-
-// Silence is a success only on a stream that has started.
-func (s *subscription) connecting() error {
-	if s.events == nil || s.started {
-		return nil
-	}
-	return errConnecting
 }
 
 func (s *subscription) apply(event subscribeEvent) error {

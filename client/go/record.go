@@ -83,19 +83,9 @@ func (r *Record) toProto() *flotillav1.Record {
 }
 
 func fromPolled(polled *flotillav1.PolledRecord) Record {
-	record := Record{
-		Key:            polled.Key,
-		Value:          polled.Value,
-		Time:           time.UnixMilli(polled.AppendTimestampMs),
-		Topic:          polled.Topic,
-		Partition:      polled.Partition,
-		Offset:         polled.Offset,
-		LostDeliveries: int(polled.LostDeliveries),
-	}
-	if polled.TimestampMs != nil {
-		record.Time = time.UnixMilli(*polled.TimestampMs)
-	}
-	record.Headers = fromHeaders(polled.Headers)
+	stored := &flotillav1.Record{Key: polled.Key, Value: polled.Value, Headers: polled.Headers, TimestampMs: polled.TimestampMs}
+	record := fromStored(stored, TopicPartition{polled.Topic, polled.Partition}, polled.Offset, polled.AppendTimestampMs)
+	record.LostDeliveries = int(polled.LostDeliveries)
 	return record
 }
 
@@ -103,11 +93,13 @@ func fromStored(stored *flotillav1.Record, from TopicPartition, offset, appendTi
 	record := Record{
 		Key:       stored.Key,
 		Value:     stored.Value,
-		Headers:   fromHeaders(stored.Headers),
 		Time:      time.UnixMilli(appendTimestampMs),
 		Topic:     from.Topic,
 		Partition: from.Partition,
 		Offset:    offset,
+	}
+	for _, header := range stored.Headers {
+		record.Headers = append(record.Headers, Header{Key: header.Key, Value: header.Value, ValueIsNull: header.ValueIsNull})
 	}
 	if stored.TimestampMs != nil {
 		record.Time = time.UnixMilli(*stored.TimestampMs)
@@ -128,11 +120,4 @@ func appendFetched(records []Record, from TopicPartition, fetched *flotillav1.Fe
 		}
 	}
 	return records
-}
-
-func fromHeaders(stored []*flotillav1.Header) (headers []Header) {
-	for _, header := range stored {
-		headers = append(headers, Header{Key: header.Key, Value: header.Value, ValueIsNull: header.ValueIsNull})
-	}
-	return headers
 }

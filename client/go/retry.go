@@ -91,7 +91,7 @@ func (c channel) Invoke(ctx context.Context, method string, request, response an
 }
 
 func (c channel) attempt(ctx context.Context, method string, request, response any, repeatable bool, options []grpc.CallOption) *Error {
-	token, n, failure := c.prepare(ctx)
+	token, n, failure := c.nodes.prepare(ctx)
 	if failure != nil {
 		return failure
 	}
@@ -117,12 +117,12 @@ func (c channel) attempt(ctx context.Context, method string, request, response a
 }
 
 // The bearer and the node of an attempt.
-func (c channel) prepare(ctx context.Context) (bearer, *node, *Error) {
-	token, failure := c.nodes.bearer(ctx)
+func (p *nodePool) prepare(ctx context.Context) (bearer, *node, *Error) {
+	token, failure := p.bearer(ctx)
 	if failure != nil {
 		return "", nil, failure
 	}
-	n, failure := c.nodes.pick(ctx)
+	n, failure := p.pick(ctx)
 	return token, n, failure
 }
 
@@ -191,19 +191,21 @@ func isSet(message protoreflect.Message, path string) bool {
 }
 
 // False: ctx ended before.
-func sleep(ctx context.Context, pause time.Duration) bool {
+func waitFor[T any](ctx context.Context, event <-chan T) bool {
 	select {
 	case <-ctx.Done():
 		return false
-	case <-time.After(pause):
+	case <-event:
 		return true
 	}
 }
 
+func sleep(ctx context.Context, pause time.Duration) bool { return waitFor(ctx, time.After(pause)) }
+
 // NewStream opens a stream on one node. It is not reopened when it breaks.
 func (c channel) NewStream(ctx context.Context, description *grpc.StreamDesc, method string,
 	options ...grpc.CallOption) (grpc.ClientStream, error) {
-	token, n, failure := c.prepare(ctx)
+	token, n, failure := c.nodes.prepare(ctx)
 	if failure != nil {
 		if ctx.Err() != nil {
 			return nil, gaveUp(ctx, failure)
@@ -220,7 +222,7 @@ func (c channel) NewStream(ctx context.Context, description *grpc.StreamDesc, me
 		return nil, c.failed(ctx, n, call.errorFrom(err, nil))
 	}
 	call.unanswered.Store(0)
-	return &stream{ClientStream: opened, channel: c, ctx: ctx, node: n, call: call, token: token}, nil
+	return &stream{ClientStream: opened, channel: c, ctx: ctx, call: call, token: token}, nil
 }
 
 // A stream whose errors are of type *Error.
@@ -228,7 +230,6 @@ type stream struct {
 	grpc.ClientStream
 	channel channel
 	ctx     context.Context // the caller's
-	node    *node
 	call    *call
 	token   bearer
 }
@@ -249,7 +250,7 @@ func (s *stream) RecvMsg(message any) error {
 		}
 	}
 	if err == nil {
-		s.channel.nodes.served(s.node)
+		s.channel.nodes.served(s.call.node)
 		return nil
 	}
 	defer s.call.cancel(nil)
@@ -260,7 +261,7 @@ func (s *stream) RecvMsg(message any) error {
 	if identity.rejected(s.token, failure.Reason) {
 		failure.Retry = flotillav1.Retry_RETRY_IF_IDEMPOTENT // earlier requests may have been applied
 	}
-	return s.channel.failed(s.ctx, s.node, failure)
+	return s.channel.failed(s.ctx, s.call.node, failure)
 }
 
 // A message of a stream, or why the stream has ended.

@@ -114,10 +114,9 @@ func (c *Client) TransactAs(ctx context.Context, transactionalID string, body fu
 	var failure *Error
 	switch {
 	case errors.As(err, &failure) && (failure.transient() || ctx.Err() != nil):
-		unknown := *failure
-		unknown.Retry = flotillav1.Retry_RETRY_IF_IDEMPOTENT
+		unknown := failure.withRetry(flotillav1.Retry_RETRY_IF_IDEMPOTENT)
 		unknown.Message = "the transaction may or may not be committed: " + failure.Message
-		return &unknown
+		return unknown
 	case err == nil && !response.Committed:
 		return newError(flotillav1.ErrorReason_ERROR_REASON_FENCED, "the transaction was not committed: %s", response.Message)
 	}

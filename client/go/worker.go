@@ -185,9 +185,6 @@ func isMisconfigured(err error) bool {
 // Waits until Work has returned, unless one of its handlers is the caller.
 func (w *worker) awaitEnd(ctx context.Context) {
 	if _, inHandler := w.goroutines.Load(goroutineID()); !inHandler {
-		select {
-		case <-w.ended:
-		case <-ctx.Done():
-		}
+		waitFor(ctx, w.ended)
 	}
 }
