@@ -23,7 +23,7 @@ from flotilla.transaction import Transaction
 from flotilla.v1 import transaction_pb2
 
 T = TypeVar("T")
-S = TypeVar("S", bound="_AsyncSource")
+S = TypeVar("S", bound="_AsyncLifecycle")
 
 #: In the task of a rebalance callback: the _Calls that is waiting for it.
 _calling_back: contextvars.ContextVar[object] = contextvars.ContextVar("flotilla callback", default=None)
@@ -116,23 +116,12 @@ class _Cursor:
         self._returned = False
 
     async def next_record(self) -> Record:
-        await self._advance()
-        while not self._source.finished:
-            if (record := self._source.take_one()) is not None:
-                self._returned = True
-                self._trace.enter(record.headers)
-                return record
-            await self._calls.run(self._source.fetch, WAIT_S)
-        raise await self._end()
+        record = await self._next(self._source.take_one)
+        self._trace.enter(record.headers)
+        return record
 
     async def next_batch(self) -> list[Record]:
-        await self._advance()
-        while not self._source.finished:
-            if batch := self._source.take_batch():
-                self._returned = True
-                return batch
-            await self._calls.run(self._source.fetch, WAIT_S)
-        raise await self._end()
+        return await self._next(self._source.take_batch)
 
     def abandon(self) -> None:
         self._trace.leave()
@@ -140,7 +129,7 @@ class _Cursor:
         if loop is not None and not sys.is_finalizing():
             self._calls.run_later(functools.partial(self._source.end_loop, loop, True))
 
-    async def _advance(self) -> None:
+    async def _next(self, take: Callable[[], T | None]) -> T:
         self._trace.leave()
         await self._calls.settle()
         if self._returned:
@@ -148,6 +137,12 @@ class _Cursor:
             self._source.mark_processed()
         if self._is_loop and self._loop is None:
             self._loop = self._source.begin_loop(asyncio.current_task())
+        while not self._source.finished:
+            if taken := take():
+                self._returned = True
+                return taken
+            await self._calls.run(self._source.fetch, WAIT_S)
+        raise await self._end()
 
     async def _end(self) -> StopAsyncIteration:
         loop, self._loop = self._loop, None
@@ -205,13 +200,34 @@ class _Iterator(Generic[T]):
         self._cursor.abandon()
 
 
-class _AsyncSource:
-    """For one task at a time. The methods are those of the blocking class."""
+class _AsyncLifecycle:
+    """Stops and closes a source. For one task at a time."""
 
     def __init__(self, source: RecordSource, calls: _Calls) -> None:
         self._source = source
         self._calls = calls
         self._cursor = _Cursor(source, calls, is_loop=False)
+
+    def stop(self) -> None:
+        self._source.stop()
+
+    async def close(self) -> None:
+        self._cursor.abandon()
+        self.stop()
+        try:
+            await self._calls.settle()
+        finally:
+            await on_thread(self._source.close)
+
+    async def __aenter__(self: S) -> S:
+        return self
+
+    async def __aexit__(self, *_: Any) -> None:
+        await self.close()
+
+
+class _AsyncSource(_AsyncLifecycle):
+    """For one task at a time. The methods are those of the blocking class."""
 
     def __aiter__(self) -> AsyncIterator[Record]:
         cursor = _Cursor(self._source, self._calls)
@@ -244,23 +260,6 @@ class _AsyncSource:
     async def resume(self, *partitions: tuple[str, int]) -> None:
         await self._calls.run(self._source.resume, *partitions)
 
-    def stop(self) -> None:
-        self._source.stop()
-
-    async def close(self) -> None:
-        self._cursor.abandon()
-        self.stop()
-        try:
-            await self._calls.settle()
-        finally:
-            await on_thread(self._source.close)
-
-    async def __aenter__(self: S) -> S:
-        return self
-
-    async def __aexit__(self, *_: Any) -> None:
-        await self.close()
-
 
 class AsyncConsumer(_AsyncSource):
     """Made by AsyncClient.consume(). As flotilla.Consumer."""
@@ -277,29 +276,16 @@ class AsyncConsumer(_AsyncSource):
         await self._calls.run(self._consumer.commit)
 
 
-class AsyncProcessor:
+class AsyncProcessor(_AsyncLifecycle):
     """Made by AsyncClient.process(). As flotilla.Processor."""
 
     def __init__(self, processor: Processor) -> None:
         self._processor = processor
-        self._calls = _Calls()
-        self._source = _AsyncSource(processor.consumer, self._calls)
+        super().__init__(processor.consumer, _Calls())
 
     def __aiter__(self) -> AsyncIterator[tuple[list[Record], Transaction]]:
         cursor = _TransactionCursor(self._processor, self._calls)
         return _Iterator(cursor, cursor.next_transaction)
-
-    def stop(self) -> None:
-        self._source.stop()
-
-    async def close(self) -> None:
-        await self._source.close()
-
-    async def __aenter__(self) -> AsyncProcessor:
-        return self
-
-    async def __aexit__(self, *_: Any) -> None:
-        await self.close()
 
 
 class AsyncReader(_AsyncSource):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import collections
+import dataclasses
 import itertools
 from typing import Any, Callable
 
@@ -13,17 +14,17 @@ from flotilla.records import RecordMetadata
 from flotilla.v1 import produce_pb2, records_pb2
 
 
+@dataclasses.dataclass(eq=False)
 class Pending:
     """A pending record. `data` is a serialized RecordSet of it alone; concatenated, these form one RecordSet."""
 
     __slots__ = ("data", "key", "partition", "since", "delivery")
 
-    def __init__(self, data: bytes, key: bytes | None, partition: int | None, since: float, delivery: Delivery) -> None:
-        self.data = data
-        self.key = key
-        self.partition = partition
-        self.since = since
-        self.delivery = delivery
+    data: bytes
+    key: bytes | None
+    partition: int | None
+    since: float
+    delivery: Delivery
 
 
 class Batch:

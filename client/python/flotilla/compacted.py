@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import functools
 import threading
 from typing import Iterator
 
 from flotilla import tracing
-from flotilla.errors import Error, error_of
+from flotilla.errors import Error
 from flotilla.process import in_process
 from flotilla.records import Record, RecordMetadata, as_bytes, record_of
 from flotilla.transport import Transport
@@ -38,7 +37,8 @@ class CompactedTopic:
         stale_ok  does not wait for open transactions, and so may miss acknowledged writes
         """
         request = consume_pb2.LookupRequest(topic={"name": self.topic}, keys=[_key_bytes(key)], stale_ok=stale_ok)
-        return self._transport.repeat(functools.partial(self._look_up, request), self._transport.timeout)
+        (result,) = self._transport.results_of(self._transport.consume.Lookup, request)
+        return self._record(result.record) if result.HasField("record") else None
 
     def scan(self, prefix: bytes | str = b"", *, stale_ok: bool = False) -> Iterator[Record]:
         """The newest records of all keys with this prefix, in key order. `stale_ok` is as for get()."""
@@ -79,12 +79,6 @@ class CompactedTopic:
     def _record(self, stored: records_pb2.StoredRecord) -> Record:
         return record_of(stored.record, self.topic, stored.partition, stored.offset, stored.append_timestamp_ms)
 
-    def _look_up(self, request: consume_pb2.LookupRequest, timeout: float) -> Record | None:
-        (result,) = self._transport.consume.Lookup(request, timeout=timeout, repeat=False).results
-        if result.HasField("error"):
-            raise error_of(result.error)
-        return self._record(result.record) if result.HasField("record") else None
-
     def _write(self, key: bytes | str, value: bytes | str | None, item: produce_pb2.ProduceItem) -> RecordMetadata:
         """With a producer id, a retry after a lost response is deduplicated instead of failing its own condition."""
         tracing.stamp(item.batch.records.records.add(key=_key_bytes(key), value=as_bytes(value, "value")))
@@ -98,15 +92,9 @@ class CompactedTopic:
             self._sequence += 1
             request = produce_pb2.ProduceRequest(topic=topic, partition_count=producer.partition_count, items=[item])
             try:
-                written = self._transport.repeat(functools.partial(self._produce, request), self._transport.timeout)
+                (result,) = self._transport.results_of(self._transport.produce.Produce, request)
             except Error as error:
                 self._producer = producer if error.reason == "KEY_CHANGED" else None
                 raise
             self._producer = producer
-            return written
-
-    def _produce(self, request: produce_pb2.ProduceRequest, timeout: float) -> RecordMetadata:
-        (result,) = self._transport.produce.Produce(request, timeout=timeout, repeat=False).results
-        if result.HasField("error"):
-            raise error_of(result.error)
-        return RecordMetadata(self.topic, result.placements[0].partition, result.placements[0].base_offset)
+            return RecordMetadata(self.topic, result.placements[0].partition, result.placements[0].base_offset)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import enum
 import re
-from typing import Any, Mapping
+from typing import Any, Iterable, Mapping
 
 import grpc
 
@@ -77,6 +77,12 @@ def error_of(error: errors_pb2.Error) -> Error:
         error.metadata,
         error.retry_after_ms / 1000,
     )
+
+
+def raise_first_error(results: Iterable[Any]) -> None:
+    for result in results:
+        if result.HasField("error"):
+            raise error_of(result.error)
 
 
 def error_of_call(failure: grpc.RpcError, address: str = "") -> Error:

@@ -25,7 +25,7 @@ from flotilla.backoff import Backoff
 from flotilla.batch import Batch, Pending, Sequences, locator
 from flotilla.compression import codec_named
 from flotilla.delivery import Delivery, Outcome
-from flotilla.errors import Error, Retry, error_of
+from flotilla.errors import Error, Retry, error_of, raise_first_error
 from flotilla.lock import Lock
 from flotilla.process import in_process
 from flotilla.records import Headers, as_bytes, check_partition, record_set_of
@@ -287,11 +287,7 @@ class Producer:
                         answer = next(answers)
                         heard[answer.correlation_id] = answer
                     answer = heard.pop(oldest)
-                    if answer.HasField("error"):
-                        raise error_of(answer.error)
-                    for result in answer.response.results:
-                        if result.HasField("error"):
-                            raise error_of(result.error)
+                    raise_first_error([answer, *answer.response.results])
                     self._accept(self._unanswered[0], answer.response)
                     self._finish()
         except Exception as failure:  # _deliver meets it again, if it lasts

@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import dataclasses
 import datetime
-import functools
 import queue
 import threading
 import time
@@ -186,17 +185,9 @@ class Reader(RecordSource):
             numbers = self._chosen or range(topic.partition_count)
             items = [{"topic": self._ref, "partition": number, "position": self._start} for number in numbers]
             request = consume_pb2.ListOffsetsRequest(items=items, isolation_level=self._isolation_level)
-            look_up = functools.partial(self._list_offsets, request)
-            offsets = self._transport.repeat(look_up, self._transport.timeout)
-            self._partitions = {number: _Partition(offset) for number, offset in zip(numbers, offsets)}
+            results = self._transport.results_of(self._transport.consume.ListOffsets, request)
+            self._partitions = {number: _Partition(result.offsets.offset) for number, result in zip(numbers, results)}
         return self._partitions
-
-    def _list_offsets(self, request: consume_pb2.ListOffsetsRequest, timeout: float) -> list[int]:
-        results = self._transport.consume.ListOffsets(request, timeout=timeout, repeat=False).results
-        for result in results:
-            if result.HasField("error"):
-                raise error_of(result.error)
-        return [result.offsets.offset for result in results]
 
     def _gives_up(self) -> bool:
         """A reader that has found its topic waits through any outage."""

@@ -14,7 +14,7 @@ from google.protobuf.message import Message
 
 from flotilla.backoff import ATTEMPT_S, Backoff
 from flotilla.discovery import PROBE_EVERY_S, Connection, Discovery
-from flotilla.errors import Error, Retry
+from flotilla.errors import Error, Retry, raise_first_error
 from flotilla.identity import Identity, Metadata
 from flotilla.process import in_flight, in_process, inherited
 from flotilla.v1 import (
@@ -170,6 +170,16 @@ class Transport:
                 if time.monotonic() + pause >= deadline:
                     raise
             time.sleep(pause)
+
+    def results_of(self, method: Callable[..., Any], request: Any) -> Any:
+        """The results of an idempotent call of a stub. The error of a result is retried or raised like that of the call."""
+
+        def attempt(seconds: float) -> Any:
+            results = method(request, timeout=seconds, repeat=False).results
+            raise_first_error(results)
+            return results
+
+        return self.repeat(attempt, self.timeout)
 
     @contextlib.contextmanager
     def produce_stream(
