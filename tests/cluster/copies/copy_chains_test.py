@@ -231,7 +231,8 @@ class Chain:
         folders = [folder for number in range(len(starts)) for folder in store.glob(f"*/{described(client, name).topic.topic_id}/{number}")]
         descriptions = [max(folder.glob("topic/[0-9]*"), default=None) for folder in folders]
         return (ranges == [(name, start, one.end) for start, one in zip(starts, topic.partitions)] and len(folders) == len(starts)
-                and all(path and name.encode() in path.read_bytes() and topic.setting.encode() in path.read_bytes() for path in descriptions))
+                and all(path and name.encode() in path.read_bytes() and topic.setting.encode() in path.read_bytes()
+                        for path in descriptions))
 
 
 class CopyChainsTest(unittest.TestCase):

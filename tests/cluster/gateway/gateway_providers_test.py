@@ -8,7 +8,7 @@ from http_api_test import HTTP, HttpCalls
 from kafka_records import raw_produce, record_batch
 from kafka_wire import Api, array, byte_string, string
 from mock_provider import AUDIENCE, MockProvider
-from nodes import PATIENCE_S, wait_until
+from nodes import PATIENCE_S
 from scene import main
 
 TOPIC_AUTHORIZATION_FAILED, ILLEGAL_SASL_STATE, SASL_FAILED = 29, 34, 58
