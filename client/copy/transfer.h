@@ -35,6 +35,8 @@ struct ReadFrom {
   // For a reader that reconnects without reporting an error: it repeats the check on each new connection. After a lost append, the
   // last record may be at or after the offset of Open.
   std::optional<DivergenceCheck> check = {};
+  // A cluster's missing or damaged object is the error OBJECT_DAMAGED, and not a hole.
+  bool fails_at_lost_object = false;
 };
 
 struct ReadEvent {

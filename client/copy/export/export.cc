@@ -111,8 +111,9 @@ Result<int64_t> ExportRecords(Source& source, const std::vector<SourceTopic>& to
       const auto partition = static_cast<int32_t>(i);
       const auto [log_start, stable, end] = (*offsets)[i];
       if (stable < end) account.AddHole(name, MakeHole(v1::COPY_HOLE_KIND_OPEN_TRANSACTION, partition, stable, end));
-      const Job job{
-          .from = {.topic = topic.key, .partition = partition}, .to = {.topic = topic.key, .partition = partition}, .stop_offset = stable};
+      const Job job{.from = {.topic = topic.key, .partition = partition, .fails_at_lost_object = true},
+                    .to = {.topic = topic.key, .partition = partition},
+                    .stop_offset = stable};
       jobs.emplace_back(job, std::max(log_start, (*firsts)[i]));
     }
   }

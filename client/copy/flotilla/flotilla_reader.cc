@@ -9,6 +9,7 @@
 
 #include "client/copy/flotilla/flotilla_calls.h"
 #include "client/copy/flotilla/node_calls.h"
+#include "client/copy/holes.h"
 #include "client/cpp/record_cursor.h"
 #include "client/cpp/wire_walk.h"
 #include "storage/base/crc32c.h"
@@ -374,6 +375,7 @@ class FlotillaReader final : public Reader {
   void OnReadError(CursorId id, const Error& error) {
     const Cursor& cursor = cursors_.at(id);
     ReadEvent event{.cursor = id, .hole = HoleOfReadError(error, cursor.from.partition, cursor.offset)};
+    if (event.hole && IsLoss(*event.hole) && cursor.from.fails_at_lost_object) event.hole.reset();
     if (event.hole) {
       event.hole->set_time_ms(client_.clock().WallMillis());
       event.source_end_offset = OffsetInError(error, "high_watermark");

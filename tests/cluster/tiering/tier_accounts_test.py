@@ -78,7 +78,7 @@ class StoredTopicsTest(AccountScene):
         first, end = offsets_of(lost)
         hole, new = f"offsets {first} to {end - 1} were in no file", self.enterContext(Cluster(1))
         mirror = ("mirror", "run", "--from", self.cluster.addresses(), "--to", new.addresses(), "--topics", self.topic, "--until-end")
-        self.assertIn(hole, self.run_on(self.cluster, "export", self.topic, code=8))
+        self.assertIn(lost.name, self.run_on(self.cluster, "export", self.topic, code=1))
         self.assertIn(hole, self.run_on(self.cluster, "backup", "create", backups, "--topics", self.topic, code=8))
         self.assertIn(hole, self.run_on(new, "backup", "restore", backups, "--as", "partly", code=8))
         self.assertIn(hole, self.run_on(None, *mirror, code=9))
