@@ -122,11 +122,11 @@ class MirrorFromKafkaTest(EngineScene):
         produce(self.kafka_producer(), "orders.late", b"late", partition=1)
         self.transact(checkout, "second", checkout.commit_transaction)
         billed += [message.value() for message in consume(billing, 6)]
+        status, compare = self.blocks("2.")
+        mirror.wait_until("committed offsets are copied too", lambda: self.shell(status).returncode == 0)
         self.transact(checkout, "third", None)
         mirror.wait_until("the copies have caught up", lambda: self.ends("orders") == [9, 9, 9] and self.ends("orders.late") == [0, 1])
 
-        status, compare = self.blocks("2.")
-        mirror.wait_until("committed offsets are copied too", lambda: self.shell(status).returncode == 0)
         self.assertRegex(said(self.shell(status)), r"\norders +copying +6 ")
         from_kafka, from_gateway = (said(self.shell(line)) for line in compare.splitlines())
         self.assertEqual(from_kafka, "0 first a\n1 first b\n6 second a\n7 second b\n")
