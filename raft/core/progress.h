@@ -47,6 +47,8 @@ struct Progress {
   uint64_t last_active = 0;  // tick of the last message from it
   uint64_t sent_at = 0;      // tick of the oldest append without progress since
   uint64_t acked_read_round = 0;
+  uint64_t reads_until = 0;  // tick until which it is taken to serve reads
+  LogIndex told_commit;      // the highest commit index that was sent to it
 
   void BecomeProbe();
   void BecomeReplicate();

@@ -334,6 +334,7 @@ Output RaftCore::TakeOutput() {
       AdvanceTransfer();
       if (leads_surely() && leading_.reads.wants_round() && leading_.acked_round == leading_.reads.round()) OpenReadRound();
       SendAppends();
+      SendCommitToReaders();
     }
     CollectTask();
     const LogIndex applicable = std::min(commit_, log_.stable());

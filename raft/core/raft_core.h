@@ -64,6 +64,8 @@ struct CoreOptions {
   // When the connection to the leader breaks, the voters ask for votes in turn, so far apart: the first one after [1, 2) times as long,
   // the second one after [2, 3) times, ... Longer than an election takes, so that they do not split the vote.
   uint32_t leader_lost_ticks = 2;
+  // A follower that asks for a read index serves reads. For this long it learns of each commit at once, not with the next heartbeat.
+  uint32_t follower_reads_ticks = 60;
   // A write refused with DISK_FULL is tried again after so long.
   uint32_t disk_full_retry_ticks = 20;
   // The first campaign after a restart or a long isolation skips a random number of terms, up to this many. Voters that were restored
@@ -374,6 +376,7 @@ class RaftCore {
   void SendAppend(Progress* progress);
   void SendEntries(Progress* progress, std::vector<Entry> entries);
   void SendHeartbeats();
+  void SendCommitToReaders();
   void ResendWhatIsLost();
   void AdvanceCommit();
   void CommitTo(LogIndex index);

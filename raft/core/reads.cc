@@ -30,6 +30,16 @@ void RaftCore::OnReadIndexRequest(const Message& message, const ReadIndexRequest
     return;
   }
   leading_.reads.Add({.id = request.sequence, .from = message.from, .index = commit_});
+  if (Progress* progress = FindProgress(message.from)) progress->reads_until = now_ + options_.follower_reads_ticks;
+}
+
+void RaftCore::SendCommitToReaders() {
+  for (Progress& progress : leading_.progress) {
+    const LogIndex commit = std::min(commit_, progress.match);
+    if (now_ >= progress.reads_until || commit <= progress.told_commit) continue;
+    progress.told_commit = commit;
+    output_.messages.push_back(MakeHeartbeat(progress.id));
+  }
 }
 
 void RaftCore::OnReadIndexReply(const Message& message, const ReadIndexReply& reply) {

@@ -277,6 +277,7 @@ void RaftCore::SendEntries(Progress* progress, std::vector<Entry> entries) {
     for (const Entry& entry : entries) bytes += entry.bytes();
     progress->next = entries.back().index() + 1;
     progress->inflight.Add(entries.back().index(), bytes);
+    progress->told_commit = std::min(commit_, entries.back().index());
   }
   const LogIndex acknowledged = progress->match;
   Send(progress->id,

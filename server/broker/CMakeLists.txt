@@ -18,6 +18,7 @@ flotilla_library(
     access/provider_calls.cc
     access/provider_logins.cc
     access/quota_reports.cc
+    access/rack_traffic_calls.cc
     access/security_calls.cc
     calls/cluster_calls.cc
     calls/consume_calls.cc
@@ -66,6 +67,7 @@ flotilla_library(
     data/open_transaction_reporter.cc
     data/partition_reads.cc
     data/produce_session.cc
+    data/rack_traffic.cc
     data/read_end.cc
     data/subscription.cc
     data/transaction_gate.cc

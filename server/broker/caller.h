@@ -2,8 +2,10 @@
 #pragma once
 
 #include <string>
+#include <string_view>
 
 #include "storage/base/clock.h"
+#include "storage/base/text.h"
 
 namespace flotilla::security {
 class CallContext;
@@ -24,6 +26,14 @@ struct Caller {
   std::string group = {};
   // Of a stream, which it outlives: says when records have to wait. Null: never.
   security::CallContext* call_context = nullptr;
+  // The client's rack. Not empty: a follower in this node's rack may serve its fetches.
+  std::string rack = {};
 };
+
+// What a client has named as its rack, fit for a metric's label.
+inline std::string RackOfCaller(std::string_view named) {
+  constexpr size_t kRackBytesMax = 249;
+  return EscapeBytes(named.substr(0, kRackBytesMax));
+}
 
 }  // namespace flotilla::broker

@@ -41,6 +41,7 @@ struct ForwardFetch {
   size_t max_bytes = 0;
   int64_t read_since_ms = 0;
   IsolationLevel isolation = IsolationLevel::kReadCommitted;
+  bool follower_ok = false;
 };
 struct ForwardLocate {
   partition::StartPosition position;

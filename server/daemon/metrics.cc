@@ -194,9 +194,20 @@ void CollectRacks(const broker::RackBytes& bytes, http::MetricWriter& writer) {
   for (const auto& [traffic, counts] : {std::pair{"produce", bytes.produce}, {"fetch", bytes.fetch}, {"replication", bytes.replication}}) {
     for (const auto& [rack, count] : {std::pair{"local", counts[0]}, {"remote", counts[1]}}) {
       writer.Counter("flotilla_rack_bytes_total",
-                     "Bytes between this node and the leaders, for its clients (produce, fetch), and bytes that it sends for replication. "
+                     "Bytes between this node and the replicas, for its clients (produce, fetch), and bytes that it sends for replication. "
                      "The rack is remote if the other node is in another rack.",
                      {{"traffic", traffic}, {"rack", rack}}, Number(count));
+    }
+  }
+  for (const auto& [key, client] : bytes.clients) {
+    for (const auto& [traffic, counts] : {std::pair{"produce", client.produce}, {"fetch", client.fetch}}) {
+      for (const auto& [rack, count] : {std::pair{"local", counts[0]}, {"remote", counts[1]}, {"unknown", counts[2]}}) {
+        if (count == 0) continue;
+        writer.Counter("flotilla_user_rack_bytes_total",
+                       "Bytes that a user's clients have produced and fetched through this node. The rack is remote if they crossed racks "
+                       "between client and replica, and unknown if client_rack is empty or has no node.",
+                       {{"user", key.first}, {"client_rack", key.second}, {"traffic", traffic}, {"rack", rack}}, Number(count));
+      }
     }
   }
 }

@@ -9,6 +9,7 @@ flotilla_library(
     fetch.cc
     fetch_parts.cc
     fetched_batch.cc
+    follower_sync.cc
     joined_batches.cc
     partition.cc
     partition_machine.cc

@@ -60,6 +60,7 @@ Result<uint64_t> FetchPath::Admit(const FetchCall& call, uint64_t token, FetchSi
         .With("limit", context_.options.fetch_calls_max);
   }
   const uint64_t number = next_number_++;
+  served_ |= !follows();
   Row& row = rows_.emplace_hint(rows_.end(), number, Row{.sink = &sink, .token = token, .call = call})->second;
   row.prove_end = call.min_bytes != 0;
   row.began = context_.handle.moment();
@@ -120,10 +121,22 @@ void FetchPath::Forget(FetchSink& sink) {
 
 // --- A row's way
 
+Status FetchPath::MayServe(const Row& row) { return row.call.follower_ok && follows() ? follower_sync_.Check() : context_.MayServe(); }
+
+void FetchPath::CheckFollower() {
+  if (rows_.empty() || !follows()) return;
+  const Status status = follower_sync_.Check();
+  for (auto row = rows_.begin(); !status.ok() && row != rows_.end();) {
+    const auto& [number, waiting] = *row++;
+    if (waiting.call.follower_ok) Fail(uint64_t{number}, status);
+  }
+}
+
 void FetchPath::Run(uint64_t number) {
   Row* row = &rows_.at(number);
-  if (Status status = context_.MayServe(); !status.ok()) return Fail(number, status);
-  if (row->stage == Stage::kStarting && CountsFromTheEnd(row->call.start) && !LedSince(*row)) return Confirm(row, number);
+  if (Status status = MayServe(*row); !status.ok()) return Fail(number, status);
+  if (follows() && !follower_sync_.recently_synced() && !row->confirmed) return Confirm(row, number);
+  if (row->stage == Stage::kStarting && CountsFromTheEnd(row->call.start) && !IsCurrent(*row)) return Confirm(row, number);
   if (row->stage == Stage::kStarting && !Start(row, number)) return;
   // Behind the end, as far as this replica knows. A leader that was deposed and has not heard of it must not say so.
   const bool beyond = row->offset > context_.machine.high_watermark();
@@ -137,7 +150,7 @@ void FetchPath::Run(uint64_t number) {
 void FetchPath::Confirm(Row* row, uint64_t number) {
   row->confirmed = true;
   row->stage = Stage::kConfirming;
-  Status status = context_.MayServe();
+  Status status = MayServe(*row);
   if (status.ok()) status = context_.handle.ReadIndex(number, *this);
   if (!status.ok()) Fail(number, status);
 }
@@ -205,7 +218,9 @@ void FetchPath::OnStoreSearched(uint64_t number, const TimeSearch& search, const
   Run(number);
 }
 
-bool FetchPath::LedSince(const Row& row) const { return row.confirmed || context_.handle.LedSince(row.began, context_.machine.applied()); }
+bool FetchPath::IsCurrent(const Row& row) const {
+  return row.confirmed || (!follows() && context_.handle.LedSince(row.began, context_.machine.applied()));
+}
 
 Offset FetchPath::VisibleEnd(const Row& row) const {
   return row.call.isolation == IsolationLevel::kReadCommitted ? context_.machine.last_stable_offset() : context_.machine.high_watermark();
@@ -358,7 +373,7 @@ bool FetchPath::TakeKept(Row* row, uint64_t number, const std::vector<storage::E
   }
   if (result.batches.empty()) return false;
   result.next_offset = row->offset;
-  result.caught_up = result.next_offset == result.high_watermark && LedSince(*row);
+  result.caught_up = result.next_offset == result.high_watermark && IsCurrent(*row);
   RememberPlace(row->offset, row->place);
   counters_.batches += result.batches.size();
   counters_.bytes += bytes;
@@ -369,9 +384,9 @@ bool FetchPath::TakeKept(Row* row, uint64_t number, const std::vector<storage::E
 // A leader that was deposed and has not heard of it would show the past: a process that was frozen, say.
 void FetchPath::AnswerEnd(Row* row, uint64_t number) {
   FetchResult result = Empty(*row);
-  const bool led = LedSince(*row);
-  if (!led && row->prove_end) return Confirm(row, number);
-  result.caught_up = led && result.next_offset == result.high_watermark;
+  const bool current = IsCurrent(*row);
+  if (!current && row->prove_end) return Confirm(row, number);
+  result.caught_up = current && result.next_offset == result.high_watermark;
   Answer(number, std::move(result));
 }
 
@@ -432,7 +447,7 @@ void FetchPath::AnswerBatches(Row* row, uint64_t number, BatchSelection selected
   FetchResult result = Empty(*row);
   result.batches = std::move(selected.batches);
   result.next_offset = selected.next_offset;
-  result.caught_up = result.next_offset == result.high_watermark && LedSince(*row);
+  result.caught_up = result.next_offset == result.high_watermark && IsCurrent(*row);
   if (selected.next_index != LogIndex{}) RememberPlace(result.next_offset, selected.next_index);
   counters_.batches += result.batches.size();
   counters_.bytes += selected.bytes;
@@ -466,7 +481,8 @@ void FetchPath::Advance() {
   // Only a lost leadership, a trim and a gap concern rows that wait for more than there is.
   const bool trimmed = std::exchange(log_start_seen_, context_.machine.log_start()) != context_.machine.log_start();
   const bool skipped = std::exchange(gaps_seen_, context_.machine.applied_gaps()) != context_.machine.applied_gaps();
-  const bool everybody = trimmed || skipped || !context_.MayServe().ok();
+  const bool serves = context_.MayServe().ok();
+  const bool everybody = std::exchange(served_, serves) != serves || trimmed || skipped || context_.config.shelved;
   const Offset stable = context_.machine.last_stable_offset();
   const bool released = std::exchange(last_stable_offset_seen_, stable) != stable;
   std::vector<uint64_t> due;
@@ -486,6 +502,7 @@ void FetchPath::Advance() {
 }
 
 void FetchPath::OnTick() {
+  CheckFollower();
   while (!by_deadline_.empty() && by_deadline_.begin()->first <= context_.now) {
     const uint64_t number = by_deadline_.begin()->second;
     Unpark(&rows_.at(number), number);
@@ -495,7 +512,8 @@ void FetchPath::OnTick() {
 
 raft::Tick FetchPath::NextTick() const {
   if (rows_.size() != by_deadline_.size() || by_bytes_.contains(kDownloading)) return context_.now + 1;
-  return by_deadline_.empty() ? raft::kNever : by_deadline_.begin()->first;
+  if (by_deadline_.empty()) return raft::kNever;
+  return std::min(by_deadline_.begin()->first, follows() ? follower_sync_.NextTick() : raft::kNever);
 }
 
 void FetchPath::Close(const Status& outcome) {
@@ -594,7 +612,7 @@ void FetchPath::OnPlace(Row* row, uint64_t number, const Result<storage::EntryHe
 }
 
 void FetchPath::OnEntries(Row* row, uint64_t number, const Result<std::vector<storage::Entry>>& entries) {
-  Status status = context_.MayServe();
+  Status status = MayServe(*row);
   if (status.ok()) status = CheckRange(row->offset);
   if (!status.ok()) return Fail(number, status);
   // A segment came to its end meanwhile, and what was read counts no longer.

@@ -1,5 +1,5 @@
 // The way of records out of the log: whole batches as they are stored, below the high watermark only, and
-// only while this replica surely leads.
+// only while this replica surely leads, or is an in-sync follower and the call allows that.
 //
 // A call is a row that goes through: where does it start -> which entry is that -> is there enough -> read,
 // or wait. Entries come from the group's memory, else from the store's, else from a reader. A row that waits
@@ -23,6 +23,7 @@
 #include "server/partition/batch.h"
 #include "server/partition/context.h"
 #include "server/partition/fetched_batch.h"
+#include "server/partition/follower_sync.h"
 #include "server/partition/time_search.h"
 #include "server/partition/transactions/transaction_index.h"
 
@@ -55,11 +56,13 @@ struct FetchCall {
   // A download of evicted records is awaited beyond `deadline`, for some seconds and not beyond this. With `min_bytes` 0 it is only
   // started.
   raft::Tick store_deadline = raft::kNever;
+  // An in-sync follower may serve it. Its offsets may be two seconds old, but `caught_up` means the same. Only for a start at an offset.
+  bool follower_ok = false;
 };
 
 struct FetchResult {
   // OFFSET_OUT_OF_RANGE (log_start_offset, high_watermark, offset), NOT_LEADER, NO_LEADER, CANCELLED, STORE_UNAVAILABLE,
-  // OBJECT_DAMAGED; of the only replica also DATA_LOSS, STORAGE_FAILED, REPLICA_FAULTED.
+  // OBJECT_DAMAGED; of the only replica also DATA_LOSS, STORAGE_FAILED, REPLICA_FAULTED; of a follower also NOT_CAUGHT_UP.
   Status status;
   // Where the answer begins, now that the start is looked up; the first batch may begin earlier.
   Offset start_offset;
@@ -105,7 +108,7 @@ struct FetchCounters {
 
 class FetchPath final : public raft::ReadSink {
  public:
-  explicit FetchPath(Context& context) : context_(context), alive_(std::make_shared<bool>(true)) {}
+  explicit FetchPath(Context& context) : context_(context), follower_sync_(context), alive_(std::make_shared<bool>(true)) {}
 
   // A ticket for Cancel. OVERLOADED: too many calls wait; the sink hears nothing of this one.
   Result<uint64_t> Fetch(const FetchCall& call, uint64_t token, FetchSink& sink);
@@ -129,7 +132,7 @@ class FetchPath final : public raft::ReadSink {
 
  private:
   enum class Stage : uint8_t {
-    kConfirming,  // Locate, and what is beyond the end: asks the group whether it still leads
+    kConfirming,  // Locate, and what is beyond the end: waits for a read index
     kStarting,    // `start` is not an offset yet
     kReading,     // moves on whenever it is asked to
     kAway,        // a reader is at work for it
@@ -141,7 +144,7 @@ class FetchPath final : public raft::ReadSink {
     FetchCall call;
     Stage stage = Stage::kStarting;
     bool locate = false;
-    bool confirmed = false;  // that it leads, since the call began
+    bool confirmed = false;  // by a read index, since the call began
     bool prove_end = true;   // an answer without records waits until it is sure that there are none
     GroupHandle::Moment began = {};
     Offset begin = {};       // from kReading on: where the answer begins
@@ -175,14 +178,18 @@ class FetchPath final : public raft::ReadSink {
   static constexpr uint64_t kDownloading = kHeldBack - 1;
 
   Result<uint64_t> Admit(const FetchCall& call, uint64_t token, FetchSink& sink);
+  Status MayServe(const Row& row);
+  // Fails the rows of a follower that is out of sync.
+  void CheckFollower();
+  bool follows() const { return context_.machine.leadership().role != raft::Role::kLeader; }
   // Takes the row as far as it gets. The row may be gone afterwards.
   void Run(uint64_t number);
   void Confirm(Row* row, uint64_t number);
   bool Start(Row* row, uint64_t number);
   void SearchTime(Row* row, uint64_t number, int64_t timestamp_ms);
   void Read(Row* row, uint64_t number);
-  // Whether this replica surely led when the call came, or later.
-  bool LedSince(const Row& row) const;
+  // Whether this replica has surely applied all that was committed when the call came.
+  bool IsCurrent(const Row& row) const;
   void AnswerEnd(Row* row, uint64_t number);
   // The end of the log at the row's isolation level.
   Offset VisibleEnd(const Row& row) const;
@@ -225,6 +232,7 @@ class FetchPath final : public raft::ReadSink {
   void RememberPlace(Offset offset, LogIndex place);
 
   Context& context_;
+  FollowerSync follower_sync_;
   std::shared_ptr<bool> alive_;  // what readers look at before they come back
   uint64_t next_number_ = 1;
   Rows rows_;
@@ -236,6 +244,7 @@ class FetchPath final : public raft::ReadSink {
   Offset log_start_seen_;
   Offset last_stable_offset_seen_;
   uint64_t gaps_seen_ = 0;
+  bool served_ = false;  // as the leader, at the last Advance or since
   FetchCounters counters_;
 };
 

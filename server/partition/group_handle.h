@@ -47,6 +47,10 @@ class GroupHandle {
     const raft::RaftCore* core = host_.Find(group_);
     return core == nullptr || core->configuration().voters == std::vector<ReplicaId>{core->self()};
   }
+  bool is_voter() const {
+    const raft::RaftCore* core = host_.Find(group_);
+    return core != nullptr && core->configuration().IsVoter(core->self());
+  }
   // What callers hear of a replica that has stopped: NO_LEADER, for another one takes its place; when there is no other, why.
   Status Stopped(const Status& why) const;
 

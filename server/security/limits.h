@@ -103,6 +103,8 @@ inline constexpr Duration kQuotaReportEvery = std::chrono::seconds(1);
 inline constexpr Duration kQuotaReportKept = 3 * kQuotaReportEvery;
 // Users with metrics of their own; the others are summed up.
 inline constexpr size_t kUsersInMetricsMax = 100;
+// The same for pairs of a user and a client rack.
+inline constexpr size_t kRackUsersMax = 300;
 
 inline constexpr int64_t kAuditRetentionMsDefault = 90 * kDayMs;
 inline constexpr int64_t kAuditRetentionMsMax = 36'500 * kDayMs;

@@ -171,6 +171,7 @@ constexpr Rule kRules[] = {
     {"ClusterService/CancelBalance", kChange, {Cluster(kAlter)}},
     {"ClusterService/RaiseFeatureLevel", kChange, {Cluster(kAdmin)}},
     {"ClusterService/GetHealth", kForNodes, {Cluster(kDescribe), kAllTopics}},
+    {"ClusterService/GetRackTraffic", 0, {Cluster(kDescribe)}},
     {"ClusterService/GetQuorum", 0, {Topic(kDescribe, "partition.topic", Absent::kCluster)}},
     {"ClusterService/TransferLeadership", kChange, {Cluster(kAlter), Topic(kDescribe, "partition.topic", kIfAny)}},
     {"ClusterService/GetMetadata", kUnthrottled, {Topic(kDescribe, "topics", kIfAny)}},

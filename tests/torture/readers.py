@@ -73,6 +73,10 @@ class Reader(Worker):
         self.topic = topic
         super().__init__(name, cluster, ledger, seed)
 
+    def rack_or_none(self):
+        """With any rack, a follower in the rack of the node may serve the call."""
+        return self._random.choice((None, (("flotilla-rack", "rack-0"),)))
+
     def lagging(self, ends):
         """The cursors that have not reached their partition's end."""
         return [cursor for cursor in self.cursors if cursor.next_offset < ends[cursor.partition]]
@@ -92,7 +96,8 @@ class Subscriber(Reader):
         if self._random.random() < 0.3:
             request.until_end = True
         try:
-            events = self.any_client().consume.Subscribe(request, timeout=self._random.uniform(0.5, STREAM_S_MAX))
+            timeout = self._random.uniform(0.5, STREAM_S_MAX)
+            events = self.any_client().consume.Subscribe(request, timeout=timeout, metadata=self.rack_or_none())
             for event in events:
                 if event.HasField("batches"):
                     self.cursors[event.batches.partition].take(event.batches)
@@ -118,7 +123,7 @@ class Fetcher(Reader):
         ]
         request = consume_pb2.FetchRequest(partitions=places, max_wait_ms=self._random.choice((0, 100, 500)))
         try:
-            fetched = self.any_client().consume.Fetch(request, timeout=self._random.choice((1, 5)))
+            fetched = self.any_client().consume.Fetch(request, timeout=self._random.choice((1, 5)), metadata=self.rack_or_none())
         except grpc.RpcError:
             return time.sleep(0.05)
         for cursor, partition in zip(cursors, fetched.partitions):

@@ -97,6 +97,8 @@ class Torture:
         if not clocks.why_impossible():
             places = [clocks.PlaceWithClock(place, directory / f"clock{i}") for i, place in enumerate(places, 1)]
         self._cluster = Cluster(self._options.nodes, unused=1, settings=settings, places=places)
+        for node in self._cluster.all_nodes:
+            node.configure({"node": {"rack": f"rack-{node.number % 3}"}})
         self._nemesis = Nemesis(self._cluster, self._machines, self._random, {})
         self._cluster.start()
         self._cluster.init()

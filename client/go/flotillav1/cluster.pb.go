@@ -3065,6 +3065,171 @@ func (x *WatchMetadataResponse) GetHeartbeat() *Heartbeat {
 	return nil
 }
 
+// Asks for the traffic between racks.
+type GetRackTrafficRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetRackTrafficRequest) Reset() {
+	*x = GetRackTrafficRequest{}
+	mi := &file_flotilla_v1_cluster_proto_msgTypes[44]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetRackTrafficRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetRackTrafficRequest) ProtoMessage() {}
+
+func (x *GetRackTrafficRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_cluster_proto_msgTypes[44]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetRackTrafficRequest.ProtoReflect.Descriptor instead.
+func (*GetRackTrafficRequest) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_cluster_proto_rawDescGZIP(), []int{44}
+}
+
+// The traffic between racks.
+type GetRackTrafficResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// At most 1,000, those with the most bytes that are not local first.
+	Clients       []*RackTraffic `protobuf:"bytes,1,rep,name=clients,proto3" json:"clients,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetRackTrafficResponse) Reset() {
+	*x = GetRackTrafficResponse{}
+	mi := &file_flotilla_v1_cluster_proto_msgTypes[45]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetRackTrafficResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetRackTrafficResponse) ProtoMessage() {}
+
+func (x *GetRackTrafficResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_cluster_proto_msgTypes[45]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetRackTrafficResponse.ProtoReflect.Descriptor instead.
+func (*GetRackTrafficResponse) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_cluster_proto_rawDescGZIP(), []int{45}
+}
+
+func (x *GetRackTrafficResponse) GetClients() []*RackTraffic {
+	if x != nil {
+		return x.Clients
+	}
+	return nil
+}
+
+// The records that one user's clients in one rack have produced and fetched.
+type RackTraffic struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// "(nobody)" without a login. "(others)" beyond a node's limit of 300 rows.
+	User string `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
+	// The rack that the clients name, as Kafka's `client.rack` or the gRPC metadata "flotilla-rack". Empty: none.
+	ClientRack string `protobuf:"bytes,2,opt,name=client_rack,json=clientRack,proto3" json:"client_rack,omitempty"`
+	// Bytes that stayed in the clients' rack.
+	LocalSizeBytes int64 `protobuf:"varint,3,opt,name=local_size_bytes,json=localSizeBytes,proto3" json:"local_size_bytes,omitempty"`
+	// Bytes that crossed racks.
+	RemoteSizeBytes int64 `protobuf:"varint,4,opt,name=remote_size_bytes,json=remoteSizeBytes,proto3" json:"remote_size_bytes,omitempty"`
+	// Bytes that may have crossed: `client_rack` is empty, or no node is in it.
+	UnknownSizeBytes int64 `protobuf:"varint,5,opt,name=unknown_size_bytes,json=unknownSizeBytes,proto3" json:"unknown_size_bytes,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
+}
+
+func (x *RackTraffic) Reset() {
+	*x = RackTraffic{}
+	mi := &file_flotilla_v1_cluster_proto_msgTypes[46]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RackTraffic) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RackTraffic) ProtoMessage() {}
+
+func (x *RackTraffic) ProtoReflect() protoreflect.Message {
+	mi := &file_flotilla_v1_cluster_proto_msgTypes[46]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RackTraffic.ProtoReflect.Descriptor instead.
+func (*RackTraffic) Descriptor() ([]byte, []int) {
+	return file_flotilla_v1_cluster_proto_rawDescGZIP(), []int{46}
+}
+
+func (x *RackTraffic) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *RackTraffic) GetClientRack() string {
+	if x != nil {
+		return x.ClientRack
+	}
+	return ""
+}
+
+func (x *RackTraffic) GetLocalSizeBytes() int64 {
+	if x != nil {
+		return x.LocalSizeBytes
+	}
+	return 0
+}
+
+func (x *RackTraffic) GetRemoteSizeBytes() int64 {
+	if x != nil {
+		return x.RemoteSizeBytes
+	}
+	return 0
+}
+
+func (x *RackTraffic) GetUnknownSizeBytes() int64 {
+	if x != nil {
+		return x.UnknownSizeBytes
+	}
+	return 0
+}
+
 var File_flotilla_v1_cluster_proto protoreflect.FileDescriptor
 
 const file_flotilla_v1_cluster_proto_rawDesc = "" +
@@ -3290,12 +3455,22 @@ const file_flotilla_v1_cluster_proto_rawDesc = "" +
 	"\aleaders\x18\b \x03(\v2\x17.flotilla.v1.LeaderHintR\aleaders\x12,\n" +
 	"\x12controller_node_id\x18\t \x01(\x05R\x10controllerNodeId\x124\n" +
 	"\theartbeat\x18\n" +
-	" \x01(\v2\x16.flotilla.v1.HeartbeatR\theartbeat*x\n" +
+	" \x01(\v2\x16.flotilla.v1.HeartbeatR\theartbeat\"\x17\n" +
+	"\x15GetRackTrafficRequest\"L\n" +
+	"\x16GetRackTrafficResponse\x122\n" +
+	"\aclients\x18\x01 \x03(\v2\x18.flotilla.v1.RackTrafficR\aclients\"\xc6\x01\n" +
+	"\vRackTraffic\x12\x12\n" +
+	"\x04user\x18\x01 \x01(\tR\x04user\x12\x1f\n" +
+	"\vclient_rack\x18\x02 \x01(\tR\n" +
+	"clientRack\x12(\n" +
+	"\x10local_size_bytes\x18\x03 \x01(\x03R\x0elocalSizeBytes\x12*\n" +
+	"\x11remote_size_bytes\x18\x04 \x01(\x03R\x0fremoteSizeBytes\x12,\n" +
+	"\x12unknown_size_bytes\x18\x05 \x01(\x03R\x10unknownSizeBytes*x\n" +
 	"\fHealthStatus\x12\x1d\n" +
 	"\x19HEALTH_STATUS_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10HEALTH_STATUS_OK\x10\x01\x12\x19\n" +
 	"\x15HEALTH_STATUS_WARNING\x10\x02\x12\x18\n" +
-	"\x14HEALTH_STATUS_FAILED\x10\x032\xae\x0e\n" +
+	"\x14HEALTH_STATUS_FAILED\x10\x032\x91\x0f\n" +
 	"\x0eClusterService\x12X\n" +
 	"\vInitCluster\x12\x1f.flotilla.v1.InitClusterRequest\x1a .flotilla.v1.InitClusterResponse\"\x06\x92\xb5\x18\x02\b\x02\x12^\n" +
 	"\rGetServerInfo\x12!.flotilla.v1.GetServerInfoRequest\x1a\".flotilla.v1.GetServerInfoResponse\"\x06\x92\xb5\x18\x02\b\x01\x12R\n" +
@@ -3313,7 +3488,8 @@ const file_flotilla_v1_cluster_proto_rawDesc = "" +
 	"GetBalance\x12\x1e.flotilla.v1.GetBalanceRequest\x1a\x1f.flotilla.v1.GetBalanceResponse\"\x06\x92\xb5\x18\x02\b\x01\x12^\n" +
 	"\rCancelBalance\x12!.flotilla.v1.CancelBalanceRequest\x1a\".flotilla.v1.CancelBalanceResponse\"\x06\x92\xb5\x18\x02\b\x02\x12j\n" +
 	"\x11RaiseFeatureLevel\x12%.flotilla.v1.RaiseFeatureLevelRequest\x1a&.flotilla.v1.RaiseFeatureLevelResponse\"\x06\x92\xb5\x18\x02\b\x02\x12R\n" +
-	"\tGetHealth\x12\x1d.flotilla.v1.GetHealthRequest\x1a\x1e.flotilla.v1.GetHealthResponse\"\x06\x92\xb5\x18\x02\b\x01\x12R\n" +
+	"\tGetHealth\x12\x1d.flotilla.v1.GetHealthRequest\x1a\x1e.flotilla.v1.GetHealthResponse\"\x06\x92\xb5\x18\x02\b\x01\x12a\n" +
+	"\x0eGetRackTraffic\x12\".flotilla.v1.GetRackTrafficRequest\x1a#.flotilla.v1.GetRackTrafficResponse\"\x06\x92\xb5\x18\x02\b\x01\x12R\n" +
 	"\tGetQuorum\x12\x1d.flotilla.v1.GetQuorumRequest\x1a\x1e.flotilla.v1.GetQuorumResponse\"\x06\x92\xb5\x18\x02\b\x01\x12\x88\x01\n" +
 	"\x12TransferLeadership\x12&.flotilla.v1.TransferLeadershipRequest\x1a'.flotilla.v1.TransferLeadershipResponse\"!\x92\xb5\x18\x1d\b\x03\x12\n" +
 	"to_node_id\x12\rvalidate_only\x12X\n" +
@@ -3334,7 +3510,7 @@ func file_flotilla_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_flotilla_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_flotilla_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
+var file_flotilla_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
 var file_flotilla_v1_cluster_proto_goTypes = []any{
 	(HealthStatus)(0),                  // 0: flotilla.v1.HealthStatus
 	(*InitClusterRequest)(nil),         // 1: flotilla.v1.InitClusterRequest
@@ -3381,94 +3557,100 @@ var file_flotilla_v1_cluster_proto_goTypes = []any{
 	(*TopicMetadata)(nil),              // 42: flotilla.v1.TopicMetadata
 	(*WatchMetadataRequest)(nil),       // 43: flotilla.v1.WatchMetadataRequest
 	(*WatchMetadataResponse)(nil),      // 44: flotilla.v1.WatchMetadataResponse
-	(*Node)(nil),                       // 45: flotilla.v1.Node
-	(Codec)(0),                         // 46: flotilla.v1.Codec
-	(*PartitionRef)(nil),               // 47: flotilla.v1.PartitionRef
-	(*TopicRef)(nil),                   // 48: flotilla.v1.TopicRef
-	(ReplicaRole)(0),                   // 49: flotilla.v1.ReplicaRole
-	(ReplicaState)(0),                  // 50: flotilla.v1.ReplicaState
-	(*Topic)(nil),                      // 51: flotilla.v1.Topic
-	(*Partition)(nil),                  // 52: flotilla.v1.Partition
-	(*LeaderHint)(nil),                 // 53: flotilla.v1.LeaderHint
-	(*Heartbeat)(nil),                  // 54: flotilla.v1.Heartbeat
+	(*GetRackTrafficRequest)(nil),      // 45: flotilla.v1.GetRackTrafficRequest
+	(*GetRackTrafficResponse)(nil),     // 46: flotilla.v1.GetRackTrafficResponse
+	(*RackTraffic)(nil),                // 47: flotilla.v1.RackTraffic
+	(*Node)(nil),                       // 48: flotilla.v1.Node
+	(Codec)(0),                         // 49: flotilla.v1.Codec
+	(*PartitionRef)(nil),               // 50: flotilla.v1.PartitionRef
+	(*TopicRef)(nil),                   // 51: flotilla.v1.TopicRef
+	(ReplicaRole)(0),                   // 52: flotilla.v1.ReplicaRole
+	(ReplicaState)(0),                  // 53: flotilla.v1.ReplicaState
+	(*Topic)(nil),                      // 54: flotilla.v1.Topic
+	(*Partition)(nil),                  // 55: flotilla.v1.Partition
+	(*LeaderHint)(nil),                 // 56: flotilla.v1.LeaderHint
+	(*Heartbeat)(nil),                  // 57: flotilla.v1.Heartbeat
 }
 var file_flotilla_v1_cluster_proto_depIdxs = []int32{
-	45, // 0: flotilla.v1.InitClusterResponse.nodes:type_name -> flotilla.v1.Node
+	48, // 0: flotilla.v1.InitClusterResponse.nodes:type_name -> flotilla.v1.Node
 	7,  // 1: flotilla.v1.GetServerInfoResponse.limits:type_name -> flotilla.v1.ServerLimits
-	46, // 2: flotilla.v1.GetServerInfoResponse.codecs:type_name -> flotilla.v1.Codec
-	45, // 3: flotilla.v1.ListNodesResponse.nodes:type_name -> flotilla.v1.Node
-	45, // 4: flotilla.v1.GetNodeResponse.node:type_name -> flotilla.v1.Node
+	49, // 2: flotilla.v1.GetServerInfoResponse.codecs:type_name -> flotilla.v1.Codec
+	48, // 3: flotilla.v1.ListNodesResponse.nodes:type_name -> flotilla.v1.Node
+	48, // 4: flotilla.v1.GetNodeResponse.node:type_name -> flotilla.v1.Node
 	12, // 5: flotilla.v1.GetNodeResponse.evacuation:type_name -> flotilla.v1.Evacuation
-	45, // 6: flotilla.v1.DrainNodeResponse.node:type_name -> flotilla.v1.Node
-	45, // 7: flotilla.v1.UndrainNodeResponse.node:type_name -> flotilla.v1.Node
-	47, // 8: flotilla.v1.CheckSafeToStopResponse.partitions_at_risk:type_name -> flotilla.v1.PartitionRef
-	47, // 9: flotilla.v1.CheckSafeToStopResponse.at_risk_partitions:type_name -> flotilla.v1.PartitionRef
-	45, // 10: flotilla.v1.DecommissionNodeResponse.node:type_name -> flotilla.v1.Node
-	45, // 11: flotilla.v1.RecommissionNodeResponse.node:type_name -> flotilla.v1.Node
+	48, // 6: flotilla.v1.DrainNodeResponse.node:type_name -> flotilla.v1.Node
+	48, // 7: flotilla.v1.UndrainNodeResponse.node:type_name -> flotilla.v1.Node
+	50, // 8: flotilla.v1.CheckSafeToStopResponse.partitions_at_risk:type_name -> flotilla.v1.PartitionRef
+	50, // 9: flotilla.v1.CheckSafeToStopResponse.at_risk_partitions:type_name -> flotilla.v1.PartitionRef
+	48, // 10: flotilla.v1.DecommissionNodeResponse.node:type_name -> flotilla.v1.Node
+	48, // 11: flotilla.v1.RecommissionNodeResponse.node:type_name -> flotilla.v1.Node
 	27, // 12: flotilla.v1.StartBalanceResponse.moves:type_name -> flotilla.v1.PlannedMove
-	47, // 13: flotilla.v1.PlannedMove.partition:type_name -> flotilla.v1.PartitionRef
+	50, // 13: flotilla.v1.PlannedMove.partition:type_name -> flotilla.v1.PartitionRef
 	0,  // 14: flotilla.v1.GetHealthResponse.status:type_name -> flotilla.v1.HealthStatus
 	34, // 15: flotilla.v1.GetHealthResponse.problems:type_name -> flotilla.v1.HealthProblem
 	0,  // 16: flotilla.v1.HealthProblem.severity:type_name -> flotilla.v1.HealthStatus
-	48, // 17: flotilla.v1.HealthProblem.topic:type_name -> flotilla.v1.TopicRef
-	47, // 18: flotilla.v1.GetQuorumRequest.partition:type_name -> flotilla.v1.PartitionRef
+	51, // 17: flotilla.v1.HealthProblem.topic:type_name -> flotilla.v1.TopicRef
+	50, // 18: flotilla.v1.GetQuorumRequest.partition:type_name -> flotilla.v1.PartitionRef
 	37, // 19: flotilla.v1.GetQuorumResponse.members:type_name -> flotilla.v1.QuorumMember
-	49, // 20: flotilla.v1.QuorumMember.role:type_name -> flotilla.v1.ReplicaRole
-	50, // 21: flotilla.v1.QuorumMember.state:type_name -> flotilla.v1.ReplicaState
-	47, // 22: flotilla.v1.TransferLeadershipRequest.partition:type_name -> flotilla.v1.PartitionRef
-	48, // 23: flotilla.v1.GetMetadataRequest.topics:type_name -> flotilla.v1.TopicRef
-	45, // 24: flotilla.v1.GetMetadataResponse.nodes:type_name -> flotilla.v1.Node
+	52, // 20: flotilla.v1.QuorumMember.role:type_name -> flotilla.v1.ReplicaRole
+	53, // 21: flotilla.v1.QuorumMember.state:type_name -> flotilla.v1.ReplicaState
+	50, // 22: flotilla.v1.TransferLeadershipRequest.partition:type_name -> flotilla.v1.PartitionRef
+	51, // 23: flotilla.v1.GetMetadataRequest.topics:type_name -> flotilla.v1.TopicRef
+	48, // 24: flotilla.v1.GetMetadataResponse.nodes:type_name -> flotilla.v1.Node
 	42, // 25: flotilla.v1.GetMetadataResponse.topics:type_name -> flotilla.v1.TopicMetadata
-	51, // 26: flotilla.v1.TopicMetadata.topic:type_name -> flotilla.v1.Topic
-	52, // 27: flotilla.v1.TopicMetadata.partitions:type_name -> flotilla.v1.Partition
-	48, // 28: flotilla.v1.WatchMetadataRequest.topics:type_name -> flotilla.v1.TopicRef
-	45, // 29: flotilla.v1.WatchMetadataResponse.nodes:type_name -> flotilla.v1.Node
+	54, // 26: flotilla.v1.TopicMetadata.topic:type_name -> flotilla.v1.Topic
+	55, // 27: flotilla.v1.TopicMetadata.partitions:type_name -> flotilla.v1.Partition
+	51, // 28: flotilla.v1.WatchMetadataRequest.topics:type_name -> flotilla.v1.TopicRef
+	48, // 29: flotilla.v1.WatchMetadataResponse.nodes:type_name -> flotilla.v1.Node
 	42, // 30: flotilla.v1.WatchMetadataResponse.topics:type_name -> flotilla.v1.TopicMetadata
-	53, // 31: flotilla.v1.WatchMetadataResponse.leaders:type_name -> flotilla.v1.LeaderHint
-	54, // 32: flotilla.v1.WatchMetadataResponse.heartbeat:type_name -> flotilla.v1.Heartbeat
-	1,  // 33: flotilla.v1.ClusterService.InitCluster:input_type -> flotilla.v1.InitClusterRequest
-	5,  // 34: flotilla.v1.ClusterService.GetServerInfo:input_type -> flotilla.v1.GetServerInfoRequest
-	8,  // 35: flotilla.v1.ClusterService.ListNodes:input_type -> flotilla.v1.ListNodesRequest
-	10, // 36: flotilla.v1.ClusterService.GetNode:input_type -> flotilla.v1.GetNodeRequest
-	13, // 37: flotilla.v1.ClusterService.DrainNode:input_type -> flotilla.v1.DrainNodeRequest
-	15, // 38: flotilla.v1.ClusterService.UndrainNode:input_type -> flotilla.v1.UndrainNodeRequest
-	17, // 39: flotilla.v1.ClusterService.CheckSafeToStop:input_type -> flotilla.v1.CheckSafeToStopRequest
-	19, // 40: flotilla.v1.ClusterService.DecommissionNode:input_type -> flotilla.v1.DecommissionNodeRequest
-	21, // 41: flotilla.v1.ClusterService.RecommissionNode:input_type -> flotilla.v1.RecommissionNodeRequest
-	23, // 42: flotilla.v1.ClusterService.RemoveNode:input_type -> flotilla.v1.RemoveNodeRequest
-	25, // 43: flotilla.v1.ClusterService.StartBalance:input_type -> flotilla.v1.StartBalanceRequest
-	28, // 44: flotilla.v1.ClusterService.GetBalance:input_type -> flotilla.v1.GetBalanceRequest
-	30, // 45: flotilla.v1.ClusterService.CancelBalance:input_type -> flotilla.v1.CancelBalanceRequest
-	3,  // 46: flotilla.v1.ClusterService.RaiseFeatureLevel:input_type -> flotilla.v1.RaiseFeatureLevelRequest
-	32, // 47: flotilla.v1.ClusterService.GetHealth:input_type -> flotilla.v1.GetHealthRequest
-	35, // 48: flotilla.v1.ClusterService.GetQuorum:input_type -> flotilla.v1.GetQuorumRequest
-	38, // 49: flotilla.v1.ClusterService.TransferLeadership:input_type -> flotilla.v1.TransferLeadershipRequest
-	40, // 50: flotilla.v1.ClusterService.GetMetadata:input_type -> flotilla.v1.GetMetadataRequest
-	43, // 51: flotilla.v1.ClusterService.WatchMetadata:input_type -> flotilla.v1.WatchMetadataRequest
-	2,  // 52: flotilla.v1.ClusterService.InitCluster:output_type -> flotilla.v1.InitClusterResponse
-	6,  // 53: flotilla.v1.ClusterService.GetServerInfo:output_type -> flotilla.v1.GetServerInfoResponse
-	9,  // 54: flotilla.v1.ClusterService.ListNodes:output_type -> flotilla.v1.ListNodesResponse
-	11, // 55: flotilla.v1.ClusterService.GetNode:output_type -> flotilla.v1.GetNodeResponse
-	14, // 56: flotilla.v1.ClusterService.DrainNode:output_type -> flotilla.v1.DrainNodeResponse
-	16, // 57: flotilla.v1.ClusterService.UndrainNode:output_type -> flotilla.v1.UndrainNodeResponse
-	18, // 58: flotilla.v1.ClusterService.CheckSafeToStop:output_type -> flotilla.v1.CheckSafeToStopResponse
-	20, // 59: flotilla.v1.ClusterService.DecommissionNode:output_type -> flotilla.v1.DecommissionNodeResponse
-	22, // 60: flotilla.v1.ClusterService.RecommissionNode:output_type -> flotilla.v1.RecommissionNodeResponse
-	24, // 61: flotilla.v1.ClusterService.RemoveNode:output_type -> flotilla.v1.RemoveNodeResponse
-	26, // 62: flotilla.v1.ClusterService.StartBalance:output_type -> flotilla.v1.StartBalanceResponse
-	29, // 63: flotilla.v1.ClusterService.GetBalance:output_type -> flotilla.v1.GetBalanceResponse
-	31, // 64: flotilla.v1.ClusterService.CancelBalance:output_type -> flotilla.v1.CancelBalanceResponse
-	4,  // 65: flotilla.v1.ClusterService.RaiseFeatureLevel:output_type -> flotilla.v1.RaiseFeatureLevelResponse
-	33, // 66: flotilla.v1.ClusterService.GetHealth:output_type -> flotilla.v1.GetHealthResponse
-	36, // 67: flotilla.v1.ClusterService.GetQuorum:output_type -> flotilla.v1.GetQuorumResponse
-	39, // 68: flotilla.v1.ClusterService.TransferLeadership:output_type -> flotilla.v1.TransferLeadershipResponse
-	41, // 69: flotilla.v1.ClusterService.GetMetadata:output_type -> flotilla.v1.GetMetadataResponse
-	44, // 70: flotilla.v1.ClusterService.WatchMetadata:output_type -> flotilla.v1.WatchMetadataResponse
-	52, // [52:71] is the sub-list for method output_type
-	33, // [33:52] is the sub-list for method input_type
-	33, // [33:33] is the sub-list for extension type_name
-	33, // [33:33] is the sub-list for extension extendee
-	0,  // [0:33] is the sub-list for field type_name
+	56, // 31: flotilla.v1.WatchMetadataResponse.leaders:type_name -> flotilla.v1.LeaderHint
+	57, // 32: flotilla.v1.WatchMetadataResponse.heartbeat:type_name -> flotilla.v1.Heartbeat
+	47, // 33: flotilla.v1.GetRackTrafficResponse.clients:type_name -> flotilla.v1.RackTraffic
+	1,  // 34: flotilla.v1.ClusterService.InitCluster:input_type -> flotilla.v1.InitClusterRequest
+	5,  // 35: flotilla.v1.ClusterService.GetServerInfo:input_type -> flotilla.v1.GetServerInfoRequest
+	8,  // 36: flotilla.v1.ClusterService.ListNodes:input_type -> flotilla.v1.ListNodesRequest
+	10, // 37: flotilla.v1.ClusterService.GetNode:input_type -> flotilla.v1.GetNodeRequest
+	13, // 38: flotilla.v1.ClusterService.DrainNode:input_type -> flotilla.v1.DrainNodeRequest
+	15, // 39: flotilla.v1.ClusterService.UndrainNode:input_type -> flotilla.v1.UndrainNodeRequest
+	17, // 40: flotilla.v1.ClusterService.CheckSafeToStop:input_type -> flotilla.v1.CheckSafeToStopRequest
+	19, // 41: flotilla.v1.ClusterService.DecommissionNode:input_type -> flotilla.v1.DecommissionNodeRequest
+	21, // 42: flotilla.v1.ClusterService.RecommissionNode:input_type -> flotilla.v1.RecommissionNodeRequest
+	23, // 43: flotilla.v1.ClusterService.RemoveNode:input_type -> flotilla.v1.RemoveNodeRequest
+	25, // 44: flotilla.v1.ClusterService.StartBalance:input_type -> flotilla.v1.StartBalanceRequest
+	28, // 45: flotilla.v1.ClusterService.GetBalance:input_type -> flotilla.v1.GetBalanceRequest
+	30, // 46: flotilla.v1.ClusterService.CancelBalance:input_type -> flotilla.v1.CancelBalanceRequest
+	3,  // 47: flotilla.v1.ClusterService.RaiseFeatureLevel:input_type -> flotilla.v1.RaiseFeatureLevelRequest
+	32, // 48: flotilla.v1.ClusterService.GetHealth:input_type -> flotilla.v1.GetHealthRequest
+	45, // 49: flotilla.v1.ClusterService.GetRackTraffic:input_type -> flotilla.v1.GetRackTrafficRequest
+	35, // 50: flotilla.v1.ClusterService.GetQuorum:input_type -> flotilla.v1.GetQuorumRequest
+	38, // 51: flotilla.v1.ClusterService.TransferLeadership:input_type -> flotilla.v1.TransferLeadershipRequest
+	40, // 52: flotilla.v1.ClusterService.GetMetadata:input_type -> flotilla.v1.GetMetadataRequest
+	43, // 53: flotilla.v1.ClusterService.WatchMetadata:input_type -> flotilla.v1.WatchMetadataRequest
+	2,  // 54: flotilla.v1.ClusterService.InitCluster:output_type -> flotilla.v1.InitClusterResponse
+	6,  // 55: flotilla.v1.ClusterService.GetServerInfo:output_type -> flotilla.v1.GetServerInfoResponse
+	9,  // 56: flotilla.v1.ClusterService.ListNodes:output_type -> flotilla.v1.ListNodesResponse
+	11, // 57: flotilla.v1.ClusterService.GetNode:output_type -> flotilla.v1.GetNodeResponse
+	14, // 58: flotilla.v1.ClusterService.DrainNode:output_type -> flotilla.v1.DrainNodeResponse
+	16, // 59: flotilla.v1.ClusterService.UndrainNode:output_type -> flotilla.v1.UndrainNodeResponse
+	18, // 60: flotilla.v1.ClusterService.CheckSafeToStop:output_type -> flotilla.v1.CheckSafeToStopResponse
+	20, // 61: flotilla.v1.ClusterService.DecommissionNode:output_type -> flotilla.v1.DecommissionNodeResponse
+	22, // 62: flotilla.v1.ClusterService.RecommissionNode:output_type -> flotilla.v1.RecommissionNodeResponse
+	24, // 63: flotilla.v1.ClusterService.RemoveNode:output_type -> flotilla.v1.RemoveNodeResponse
+	26, // 64: flotilla.v1.ClusterService.StartBalance:output_type -> flotilla.v1.StartBalanceResponse
+	29, // 65: flotilla.v1.ClusterService.GetBalance:output_type -> flotilla.v1.GetBalanceResponse
+	31, // 66: flotilla.v1.ClusterService.CancelBalance:output_type -> flotilla.v1.CancelBalanceResponse
+	4,  // 67: flotilla.v1.ClusterService.RaiseFeatureLevel:output_type -> flotilla.v1.RaiseFeatureLevelResponse
+	33, // 68: flotilla.v1.ClusterService.GetHealth:output_type -> flotilla.v1.GetHealthResponse
+	46, // 69: flotilla.v1.ClusterService.GetRackTraffic:output_type -> flotilla.v1.GetRackTrafficResponse
+	36, // 70: flotilla.v1.ClusterService.GetQuorum:output_type -> flotilla.v1.GetQuorumResponse
+	39, // 71: flotilla.v1.ClusterService.TransferLeadership:output_type -> flotilla.v1.TransferLeadershipResponse
+	41, // 72: flotilla.v1.ClusterService.GetMetadata:output_type -> flotilla.v1.GetMetadataResponse
+	44, // 73: flotilla.v1.ClusterService.WatchMetadata:output_type -> flotilla.v1.WatchMetadataResponse
+	54, // [54:74] is the sub-list for method output_type
+	34, // [34:54] is the sub-list for method input_type
+	34, // [34:34] is the sub-list for extension type_name
+	34, // [34:34] is the sub-list for extension extendee
+	0,  // [0:34] is the sub-list for field type_name
 }
 
 func init() { file_flotilla_v1_cluster_proto_init() }
@@ -3486,7 +3668,7 @@ func file_flotilla_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_flotilla_v1_cluster_proto_rawDesc), len(file_flotilla_v1_cluster_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   44,
+			NumMessages:   47,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -35,6 +35,7 @@ const (
 	ClusterService_CancelBalance_FullMethodName      = "/flotilla.v1.ClusterService/CancelBalance"
 	ClusterService_RaiseFeatureLevel_FullMethodName  = "/flotilla.v1.ClusterService/RaiseFeatureLevel"
 	ClusterService_GetHealth_FullMethodName          = "/flotilla.v1.ClusterService/GetHealth"
+	ClusterService_GetRackTraffic_FullMethodName     = "/flotilla.v1.ClusterService/GetRackTraffic"
 	ClusterService_GetQuorum_FullMethodName          = "/flotilla.v1.ClusterService/GetQuorum"
 	ClusterService_TransferLeadership_FullMethodName = "/flotilla.v1.ClusterService/TransferLeadership"
 	ClusterService_GetMetadata_FullMethodName        = "/flotilla.v1.ClusterService/GetMetadata"
@@ -130,6 +131,11 @@ type ClusterServiceClient interface {
 	//
 	// Errors: none of its own. Retry: safe, it only reads.
 	GetHealth(ctx context.Context, in *GetHealthRequest, opts ...grpc.CallOption) (*GetHealthResponse, error)
+	// Shows by user how many bytes of records have crossed racks. It sums the counters of the nodes that respond within a
+	// second, each since its start. Nodes without a rack count nothing.
+	//
+	// Errors: none of its own. Retry: safe, it only reads.
+	GetRackTraffic(ctx context.Context, in *GetRackTrafficRequest, opts ...grpc.CallOption) (*GetRackTrafficResponse, error)
 	// Shows the replicas of the metadata or of a partition as their leader sees them.
 	//
 	// Errors: NO_LEADER, TOPIC_NOT_FOUND, PARTITION_NOT_FOUND. Retry: safe, it only reads.
@@ -313,6 +319,16 @@ func (c *clusterServiceClient) GetHealth(ctx context.Context, in *GetHealthReque
 	return out, nil
 }
 
+func (c *clusterServiceClient) GetRackTraffic(ctx context.Context, in *GetRackTrafficRequest, opts ...grpc.CallOption) (*GetRackTrafficResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetRackTrafficResponse)
+	err := c.cc.Invoke(ctx, ClusterService_GetRackTraffic_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *clusterServiceClient) GetQuorum(ctx context.Context, in *GetQuorumRequest, opts ...grpc.CallOption) (*GetQuorumResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(GetQuorumResponse)
@@ -451,6 +467,11 @@ type ClusterServiceServer interface {
 	//
 	// Errors: none of its own. Retry: safe, it only reads.
 	GetHealth(context.Context, *GetHealthRequest) (*GetHealthResponse, error)
+	// Shows by user how many bytes of records have crossed racks. It sums the counters of the nodes that respond within a
+	// second, each since its start. Nodes without a rack count nothing.
+	//
+	// Errors: none of its own. Retry: safe, it only reads.
+	GetRackTraffic(context.Context, *GetRackTrafficRequest) (*GetRackTrafficResponse, error)
 	// Shows the replicas of the metadata or of a partition as their leader sees them.
 	//
 	// Errors: NO_LEADER, TOPIC_NOT_FOUND, PARTITION_NOT_FOUND. Retry: safe, it only reads.
@@ -528,6 +549,9 @@ func (UnimplementedClusterServiceServer) RaiseFeatureLevel(context.Context, *Rai
 }
 func (UnimplementedClusterServiceServer) GetHealth(context.Context, *GetHealthRequest) (*GetHealthResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetHealth not implemented")
+}
+func (UnimplementedClusterServiceServer) GetRackTraffic(context.Context, *GetRackTrafficRequest) (*GetRackTrafficResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetRackTraffic not implemented")
 }
 func (UnimplementedClusterServiceServer) GetQuorum(context.Context, *GetQuorumRequest) (*GetQuorumResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetQuorum not implemented")
@@ -832,6 +856,24 @@ func _ClusterService_GetHealth_Handler(srv interface{}, ctx context.Context, dec
 	return interceptor(ctx, in, info, handler)
 }
 
+func _ClusterService_GetRackTraffic_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetRackTrafficRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServiceServer).GetRackTraffic(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ClusterService_GetRackTraffic_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServiceServer).GetRackTraffic(ctx, req.(*GetRackTrafficRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _ClusterService_GetQuorum_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(GetQuorumRequest)
 	if err := dec(in); err != nil {
@@ -963,6 +1005,10 @@ var ClusterService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "GetHealth",
 			Handler:    _ClusterService_GetHealth_Handler,
+		},
+		{
+			MethodName: "GetRackTraffic",
+			Handler:    _ClusterService_GetRackTraffic_Handler,
 		},
 		{
 			MethodName: "GetQuorum",

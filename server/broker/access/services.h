@@ -61,5 +61,7 @@ class AuditWriter : public CallService {
 std::unique_ptr<AuditWriter> MakeAuditWriter(const AccessContext& context);
 // ListAuditEvents and GetTopicUsage.
 std::unique_ptr<CallService> MakeAuditCalls(const AccessContext& context);
+// GetRackTraffic.
+std::unique_ptr<CallService> MakeRackTrafficCalls(const AccessContext& context);
 
 }  // namespace flotilla::broker

@@ -97,14 +97,16 @@ uint64_t Dispatcher::Start(Attempt attempt, uint64_t token, AttemptSink& sink) {
     row.usage = around_.authorizer.Use(*attempt.caller, attempt.partition.topic);
     if (row.append) row.append_bytes = append->batch.records.size();
     row.of_client = true;
+    row.rack_bytes = around_.rack_traffic.BytesOf(*attempt.caller);
   }
+  row.at_follower = attempt.follower != NodeId{};
   partition::Partition* here = around_.replicas.Find(attempt.group);
-  if (here != nullptr && (row.markers ? MayWriteMarkers(*here) : here->MayServe()).ok()) {
+  if (here != nullptr && (attempt.follower == around_.self || (row.markers ? MayWriteMarkers(*here) : here->MayServe()).ok())) {
     ++counters_.local;
     StartHere(ticket, &row, *here, std::move(attempt));
     return ticket;
   }
-  const Leader leader = around_.leaders.Of(attempt.group);
+  const Leader leader = row.at_follower ? Leader{.node = attempt.follower, .epoch = {}} : around_.leaders.Of(attempt.group);
   if (leader.node.value() != 0 && leader.node != around_.self && !attempt.require_leader) {
     ++counters_.forwarded;
     StartThere(ticket, &row, leader, std::move(attempt));
@@ -183,7 +185,8 @@ void Dispatcher::StartHere(uint64_t ticket, Row* row, partition::Partition& part
                              .deadline = around_.time.In(fetch->max_wait),
                              .read_since_ms = fetch->read_since_ms,
                              .isolation = fetch->isolation,
-                             .store_deadline = attempt.deadline - margin},
+                             .store_deadline = attempt.deadline - margin,
+                             .follower_ok = fetch->follower_ok},
                             ticket, *this);
   } else {
     const auto& locate = std::get<ForwardLocate>(attempt.operation);
@@ -327,6 +330,7 @@ void Dispatcher::Tick() {
 }
 
 bool Dispatcher::LedElsewhere(const Row& row) const {
+  if (row.at_follower) return false;
   return row.remote.value() != 0 && row.repeatable && around_.leaders.IsDeposed(row.group, {.node = row.remote, .epoch = row.epoch});
 }
 
@@ -365,7 +369,7 @@ void Dispatcher::Flush() {
     }
     if (answer.status.ok()) {
       const uint64_t fetched_bytes = FetchedBytesOf(answer);
-      around_.rack_traffic.CountAttempt(row.remote, row.append_bytes, row.of_client ? fetched_bytes : 0);
+      around_.rack_traffic.CountAttempt(row.remote, row.append_bytes, row.of_client ? fetched_bytes : 0, row.rack_bytes);
       if (row.usage != nullptr) row.usage->written_bytes += row.append_bytes;
       if (row.usage != nullptr) row.usage->read_bytes += fetched_bytes;
     }

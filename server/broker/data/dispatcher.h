@@ -1,4 +1,4 @@
-// One attempt at one partition: hands a part of a call to the leader, here or on another node, and says what came of it.
+// One attempt at one partition: hands a part of a call to the leader or a follower, here or on another node, and says what came of it.
 // Whether to try again is for those who know the call (produce_session, partition_reads).
 //
 //   uint64_t ticket = dispatcher.Start({.partition = key, .group = group, .deadline = tick, .operation = ForwardFetch{...}},
@@ -49,6 +49,8 @@ struct Attempt {
   const Caller* caller = nullptr;
   // Only here: NO_LEADER when this node does not lead.
   bool require_leader = false;
+  // Of a fetch with `follower_ok`: the node to ask instead of the leader. It may be this one.
+  NodeId follower = {};
   Operation operation;
 };
 
@@ -111,6 +113,7 @@ class Dispatcher final : public ReplicaListener,
   const DispatchCounters& counters() const { return counters_; }
   raft::Executor& executor() const { return around_.executor; }
   FenceGate& fences() { return fences_; }
+  const RackTraffic& rack_traffic() const { return around_.rack_traffic; }
   // Call before the first attempt and the first tick. `coordinators` lives while this is in use.
   void set_transaction_coordinators(TransactionCoordinators& coordinators) { transaction_coordinators_ = &coordinators; }
   // Null until it is set.
@@ -138,6 +141,8 @@ class Dispatcher final : public ReplicaListener,
     MonotonicTime begin{};         // of an append
     std::shared_ptr<Usage> usage;  // null: it is not counted
     size_t append_bytes = 0;
+    bool at_follower = false;
+    ClientRackBytes* rack_bytes = nullptr;  // null: it is not counted
   };
   using Rows = std::unordered_map<uint64_t, Row>;
 

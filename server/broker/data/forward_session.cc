@@ -36,8 +36,12 @@ void ForwardSessionImpl::Submit(ForwardRequest request) {
   if (here == nullptr) {
     return Refuse(id, Status(Reason::kNoLeader, "this node does not have the partition (yet); try again shortly"), kNoGroup);
   }
-  if (Status status = markers ? MayWriteMarkers(*here) : here->MayServe(); !status.ok()) return Refuse(id, status, *group);
-  Attempt attempt{.partition = key, .group = *group, .deadline = around_.time.In(request.timeout), .operation = ForwardLocate{}};
+  const auto* fetch = std::get_if<ForwardFetch>(&request.operation);
+  const NodeId follower = fetch != nullptr && fetch->follower_ok ? around_.self : NodeId{};
+  const Status leads = markers ? MayWriteMarkers(*here) : here->MayServe();
+  if (!leads.ok() && follower == NodeId{}) return Refuse(id, leads, *group);
+  Attempt attempt{
+      .partition = key, .group = *group, .deadline = around_.time.In(request.timeout), .follower = follower, .operation = ForwardLocate{}};
   std::visit(
       [&attempt](auto& operation) {
         if constexpr (!std::is_same_v<std::decay_t<decltype(operation)>, ForwardCancel>) attempt.operation = std::move(operation);

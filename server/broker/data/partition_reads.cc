@@ -1,5 +1,6 @@
 #include "server/broker/data/partition_reads.h"
 
+#include <algorithm>
 #include <string>
 #include <utility>
 
@@ -7,6 +8,15 @@
 #include "server/errors/refusal.h"
 
 namespace flotilla::broker {
+namespace {
+
+// A fetch at a follower on another node waits and times out early, so that a frozen one costs its reader less than three seconds.
+constexpr Duration kFollowerWaitMax = std::chrono::milliseconds(500);
+constexpr Duration kFollowerTimeout = std::chrono::seconds(1);
+// By then the metadata shows a frozen node as dead.
+constexpr Duration kAvoidFollowerFor = std::chrono::seconds(10);
+
+}  // namespace
 
 Result<GroupId> GroupOf(const metadata::Image& image, const metadata::PartitionKey& key) {
   const metadata::Topic* topic = image.FindTopic(key.topic);
@@ -53,31 +63,68 @@ uint64_t PartitionReads::Begin(const ReadCall& call, bool locate, const Caller& 
   const uint64_t ticket = next_ticket_++;
   Row& row = rows_[ticket];
   row = {.call = call, .locate = locate, .caller = caller, .token = token, .sink = &sink};
-  Try(ticket, &row);
+  Try(ticket, &row, ChooseFollower(row));
   return ticket;
 }
 
-void PartitionReads::Try(uint64_t ticket, Row* row) {
+// The client's own rack does not matter. If it is another one, the records cross once wherever they come from, unless that is a third.
+NodeId PartitionReads::ChooseFollower(const Row& row) const {
+  if (row.caller.rack.empty() || row.locate || row.call.require_leader || !std::holds_alternative<Offset>(row.call.start)) return {};
+  const metadata::Image& image = *around_.metadata.image();
+  const metadata::Node* self = image.FindNode(around_.self);
+  const Result<GroupId> group = GroupOf(image, row.call.partition);
+  if (self == nullptr || self->description.rack.empty() || !group.ok()) return {};
+  const auto is_near = [&](NodeId id) {
+    const metadata::Node* node = image.FindNode(id);
+    return node != nullptr && node->description.rack == self->description.rack;
+  };
+  if (is_near(around_.leaders.Of(*group).node)) return {};
+  const metadata::Partition& partition = *image.FindPartition(*group);
+  NodeId chosen;
+  // A replica that a move is building has no records yet, and the one that it replaces still has them.
+  for (const ReplicaId& replica : partition.movement ? partition.movement->settled : partition.replicas) {
+    if (replica.node == around_.self) return replica.node;
+    const auto avoided = avoided_until_.find(replica.node);
+    const bool responds = avoided == avoided_until_.end() || avoided->second <= around_.time.now();
+    if (responds && is_near(replica.node) && image.FindNode(replica.node)->alive) chosen = replica.node;
+  }
+  return chosen;
+}
+
+void PartitionReads::Try(uint64_t ticket, Row* row, NodeId follower) {
   row->wait = 0;
+  row->follower = follower;
+  row->tried_at = around_.time.now();
   const ReadCall& call = row->call;
   Attempt attempt{.partition = call.partition,
                   .deadline = call.deadline,
                   .caller = &row->caller,
                   .require_leader = call.require_leader,
+                  .follower = follower,
                   .operation = ForwardLocate{.position = call.start, .isolation = call.isolation}};
   const Result<GroupId> group = GroupOf(*around_.metadata.image(), call.partition);
   // A group that does not exist has no leader: the dispatcher says so, and OnAttempt looks again.
   attempt.group = group.ok() ? *group : kNoGroup;
   if (!row->locate) {
+    const bool forwards_to_follower = follower != NodeId{} && follower != around_.self;
     attempt.operation = ForwardFetch{.start = call.start,
                                      .min_bytes = call.min_bytes,
-                                     .max_wait = call.max_wait,
+                                     .max_wait = forwards_to_follower ? std::min(call.max_wait, kFollowerWaitMax) : call.max_wait,
                                      .max_bytes = call.max_bytes,
                                      .read_since_ms = call.read_since_ms,
-                                     .isolation = call.isolation};
+                                     .isolation = call.isolation,
+                                     .follower_ok = follower != NodeId{}};
     if (call.deadline == raft::kNever) attempt.deadline = around_.time.In(call.max_wait + std::chrono::seconds(10));
+    if (forwards_to_follower) attempt.deadline = std::min(attempt.deadline, around_.time.In(kFollowerTimeout));
   }
   row->attempt = around_.dispatcher.Start(std::move(attempt), ticket, *this);
+}
+
+void PartitionReads::FallBackToLeader(uint64_t ticket, Row* row, const AttemptAnswer& failed) {
+  const bool lost = row->follower != around_.self && failed.remote == NodeId{} && failed.status.reason() == Reason::kNoLeader;
+  if (lost) avoided_until_[row->follower] = around_.time.In(kAvoidFollowerFor);
+  row->call.max_wait = around_.time.Until(row->tried_at + around_.time.Ticks(row->call.max_wait));
+  Try(ticket, row, NodeId{});
 }
 
 void PartitionReads::OnAttempt(uint64_t ticket, AttemptAnswer answer) {
@@ -85,7 +132,14 @@ void PartitionReads::OnAttempt(uint64_t ticket, AttemptAnswer answer) {
   if (found == rows_.end()) return;
   Row& row = found->second;
   row.attempt = 0;
+  if (row.follower != NodeId{} && !answer.status.ok()) return FallBackToLeader(ticket, &row, answer);
   ReadAnswer read{.status = answer.status, .result = {}, .remote = answer.remote, .epoch = answer.epoch};
+  if (row.follower != NodeId{}) {
+    const Result<GroupId> led = GroupOf(*around_.metadata.image(), row.call.partition);
+    const Leader known = around_.leaders.Of(led.ok() ? *led : kNoGroup);
+    read.remote = known.node == around_.self ? NodeId{} : known.node;
+    read.epoch = known.epoch;
+  }
   if (auto* result = std::get_if<partition::FetchResult>(&answer.result)) read.result = std::move(*result);
   // A stream outlasts an outage of the object store.
   const bool waits_for_store =
@@ -104,7 +158,7 @@ void PartitionReads::OnAttempt(uint64_t ticket, AttemptAnswer answer) {
 
 void PartitionReads::OnLeaderAwaited(uint64_t ticket) {
   const auto found = rows_.find(ticket);
-  if (found != rows_.end()) Try(ticket, &found->second);
+  if (found != rows_.end()) Try(ticket, &found->second, ChooseFollower(found->second));
 }
 
 void PartitionReads::Finish(uint64_t ticket, ReadAnswer answer) {

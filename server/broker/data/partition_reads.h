@@ -1,4 +1,5 @@
 // Reads of one partition, seen through to an answer: wherever its leader is, across elections, until the deadline.
+// A fetch by a client with a rack tries a follower in this node's rack first. The leader decides every error.
 //
 //   uint64_t ticket = reads.Fetch({.partition = key, .start = Offset{7}, .max_wait = 500ms, .deadline = tick}, token, sink);
 //   ... sink.OnRead(token, {.status = OK, .result = ...})       // once, never before Fetch returned
@@ -7,6 +8,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <unordered_map>
 
 #include "server/broker/data/dispatcher.h"
@@ -34,7 +36,7 @@ struct ReadAnswer {
   // Also TOPIC_NOT_FOUND and PARTITION_NOT_FOUND.
   Status status;
   partition::FetchResult result;
-  // The node that led; 0: this one.
+  // The node that led, also if a follower served the read; 0: this one.
   NodeId remote;
   Term epoch;
 };
@@ -48,6 +50,7 @@ class ReadSink {
 class PartitionReads final : private AttemptSink, private LeaderWaitSink {
  public:
   struct Surroundings {
+    NodeId self;
     raft::Executor& executor;
     const TickClock& time;
     const metadata::MetadataMachine& metadata;
@@ -80,10 +83,15 @@ class PartitionReads final : private AttemptSink, private LeaderWaitSink {
     ReadSink* sink = nullptr;
     uint64_t attempt = 0;  // on its way, or
     uint64_t wait = 0;     // waiting for a leader
+    NodeId follower = {};  // of the attempt; 0: it is at the leader
+    raft::Tick tried_at = 0;
   };
 
   uint64_t Begin(const ReadCall& call, bool locate, const Caller& caller, uint64_t token, ReadSink& sink);
-  void Try(uint64_t ticket, Row* row);
+  // 0: the leader should serve it.
+  NodeId ChooseFollower(const Row& row) const;
+  void Try(uint64_t ticket, Row* row, NodeId follower);
+  void FallBackToLeader(uint64_t ticket, Row* row, const AttemptAnswer& failed);
   void Finish(uint64_t ticket, ReadAnswer answer);
 
   void OnAttempt(uint64_t ticket, AttemptAnswer answer) override;
@@ -92,6 +100,7 @@ class PartitionReads final : private AttemptSink, private LeaderWaitSink {
   const Surroundings around_;
   uint64_t next_ticket_ = 1;
   std::unordered_map<uint64_t, Row> rows_;
+  std::map<NodeId, raft::Tick> avoided_until_;  // followers that did not respond
 };
 
 // The partition's group as of the image; TOPIC_NOT_FOUND, PARTITION_NOT_FOUND.

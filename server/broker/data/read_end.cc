@@ -27,7 +27,8 @@ bool ReadEnd::IsOvertaken(Offset from, const partition::FetchResult& result, Gap
 }
 
 void ReadEnd::Bound(Offset from, partition::FetchResult* result, Gaps gaps) {
-  if (IsOvertaken(from, *result, gaps)) *this = ReadEnd(*result);
+  // A follower's result may be older than the end.
+  if (IsOvertaken(from, *result, gaps) && result->high_watermark >= offset_) *this = ReadEnd(*result);
   std::vector<partition::FetchedBatch>& batches = result->batches;
   const size_t dropped = std::erase_if(batches, [this](const partition::FetchedBatch& batch) { return batch.base_offset >= offset_; });
   if (dropped != 0) result->next_offset = batches.empty() ? offset_ : batches.back().base_offset + batches.back().record_count;

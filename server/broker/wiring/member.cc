@@ -123,7 +123,8 @@ Member::Member(const BrokerOptions& options, const BrokerSurroundings& around, s
                    .authorizer = authorizer_,
                    .rack_traffic = rack_traffic_},
                   Random(random)),  // a copy of what began `random_`: nobody else's draws move
-      reads_({.executor = around.executor,
+      reads_({.self = self_,
+              .executor = around.executor,
               .time = time_,
               .metadata = machine_,
               .leaders = leaders_,
@@ -206,7 +207,7 @@ Member::Member(const BrokerOptions& options, const BrokerSurroundings& around, s
       audit_writer_(MakeAuditWriter(ContextOfAccess())),
       provider_calls_(MakeProviderCalls(ContextOfAccess())),
       access_services_{MakeLoginCalls(ContextOfAccess()), MakeSecurityCalls(ContextOfAccess()), MakeQuotaReports(ContextOfAccess()),
-                       MakeAuditCalls(ContextOfAccess())},
+                       MakeAuditCalls(ContextOfAccess()), MakeRackTrafficCalls(ContextOfAccess())},
       disk_(options.disk, around.store, around.clock, options.disk_space),
       transfers_(Context()),
       followed_(machine_.image()) {
@@ -335,6 +336,7 @@ std::unique_ptr<ConsumeStream> Member::Consume(const v1::ConsumeRequest& first, 
   const uint64_t number = next_subscription_++;
   Caller in_group = caller;
   in_group.group = first.start().group();
+  if (in_group.rack.empty()) in_group.rack = RackOfCaller(first.start().rack());
   const auto open_reader = [this, number, &in_group](std::optional<int64_t> credit, SubscribeSink& records) {
     const std::string id = SubscriptionId(self_, state_.boot(), number);
     auto reader =

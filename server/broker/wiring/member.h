@@ -244,7 +244,7 @@ class Member final : private metadata::MetadataListener, private LeaderListener,
   const std::vector<CallService*> services_;
   const std::unique_ptr<AuditWriter> audit_writer_;
   const std::unique_ptr<ProviderCalls> provider_calls_;
-  const std::array<std::unique_ptr<CallService>, 4> access_services_;
+  const std::array<std::unique_ptr<CallService>, 5> access_services_;
   DiskWatch disk_;
   LeadershipTransfers transfers_;
   std::vector<DiskForecast> forecasts_;

@@ -21,6 +21,7 @@ namespace flotilla::rpc::client {
 namespace {
 
 constexpr char kRequireLeader[] = "flotilla-require-leader";
+constexpr char kRack[] = "flotilla-rack";
 constexpr char kAuthorization[] = "authorization";
 constexpr char kThrottleTrailer[] = "flotilla-throttle-ms";
 constexpr std::pair<const char*, const char*> kCertificateParts[] = {{"cn:", GRPC_X509_CN_PROPERTY_NAME},
@@ -106,6 +107,7 @@ broker::Caller CallerOf(const Edge& edge, grpc::CallbackServerContext& context, 
   caller.deadline = DeadlineOf(edge, context);
   const auto found = context.client_metadata().find(kRequireLeader);
   caller.require_leader = found != context.client_metadata().end() && found->second == "1";
+  caller.rack = broker::RackOfCaller(MetadataValue(context, kRack).value_or(""));
   return caller;
 }
 

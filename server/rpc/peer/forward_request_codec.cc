@@ -254,6 +254,7 @@ void PutFields(Out& out, const ForwardFetch& fetch) {
   out.Varint(3, Clamped(Milliseconds(fetch.max_wait)));
   out.Varint(4, Clamped(fetch.max_bytes));
   out.Varint(5, static_cast<uint64_t>(fetch.read_since_ms));
+  out.Varint(6, fetch.follower_ok ? 1 : 0);
 }
 void ReadFields(WireReader& in, ForwardFetch* fetch) {
   fetch->min_bytes = 0;  // what is not sent
@@ -264,6 +265,7 @@ void ReadFields(WireReader& in, ForwardFetch* fetch) {
       case 3: fetch->max_wait = FromMilliseconds(in.Varint32()); break;
       case 4: fetch->max_bytes = in.Varint32(); break;
       case 5: fetch->read_since_ms = in.Signed(); break;
+      case 6: fetch->follower_ok = in.Varint() != 0; break;
       default: in.Skip();
     }
   }

@@ -24,7 +24,8 @@ constexpr Time kClientGrace = 500 * kMillisecond;
 Caller CallerOf(Place client, Machine& machine, Time timeout, const char* user = kSimulatedUser) {
   return {.principal = user,
           .address = "client-" + std::to_string(client.value()),
-          .deadline = machine.clock().Now() + std::chrono::microseconds(timeout)};
+          .deadline = machine.clock().Now() + std::chrono::microseconds(timeout),
+          .rack = machine.environment().swarm.RackOf(machine.place())};
 }
 
 }  // namespace

@@ -101,6 +101,7 @@ void EndCheck::HealthAnswered(size_t machine, const CallOutcome& outcome) {
     // Clocks stay as far apart as they were put, and disks as sick.
     if (problem.severity() == v1::HEALTH_STATUS_OK || problem.kind() == "CLOCK_SKEW" || problem.kind() == "DISK_FILLS_UP") continue;
     if (problem.kind() == "DISK_SICK" && world_.swarm().sick_disks != SickDisks::kNone) continue;
+    if (problem.kind() == "RACK_HOLDS_MAJORITY" && world_.swarm().racks != 0) continue;  // operators move replicas at random
     if (!left_over) problems += " " + problem.kind() + " (" + problem.message() + ")";
   }
   auto nodes = static_cast<int32_t>(asked_);

@@ -70,6 +70,7 @@ flotilla::broker::BrokerOptions Machine::Options() {
   options.description.uuid = uuid_;
   options.description.name = "machine-" + std::to_string(place().value());
   options.description.machine = swarm.HostOf(place());
+  options.description.rack = swarm.RackOf(place());
   options.description.client_address = client_address();
   options.description.peer_address = peer_address();
   options.description.software_version = "simulated";

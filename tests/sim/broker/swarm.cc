@@ -215,6 +215,21 @@ void MakeVolumeFaults(Random& random, Swarm* swarm) {
 }
 
 // Tiny objects, and a manifest that folds again and again.
+Swarm MakeRacks(uint64_t seed) {
+  constexpr std::array kWorkloads = {uint64_t{0},
+                                     Swarm::kSeedsWithGroups,
+                                     Swarm::kSeedsWithTables,
+                                     Swarm::kSeedsWithRetention,
+                                     Swarm::kSeedsWithPermissions,
+                                     Swarm::kSeedsWithTransactions,
+                                     Swarm::kSeedsWithCopies,
+                                     Swarm::kSeedsWithTiering};
+  Swarm swarm = MakeSwarm(kWorkloads.at(seed % kWorkloads.size()) + Random(seed).Below(10'000'000));
+  swarm.seed = seed;
+  swarm.racks = 3;  // with four or five machines, some fetches are forwarded within a rack
+  return swarm;
+}
+
 Swarm MakeTiering(uint64_t seed) {
   constexpr std::array kWorkloads = {Swarm::kSeedsWithRetention, Swarm::kSeedsWithTransactions, Swarm::kSeedsWithCopies,
                                      Swarm::kSeedsWithQueues, Swarm::kSeedsWithGroups};
@@ -250,6 +265,7 @@ Swarm MakeTiering(uint64_t seed) {
 
 Swarm MakeSwarm(uint64_t seed) {
   if (seed >= Swarm::kSeedsWithTiering && seed < Swarm::kSeedsWithTieringEnd) return MakeTiering(seed);
+  if (seed >= Swarm::kSeedsWithRacks && seed < Swarm::kSeedsWithRacksEnd) return MakeRacks(seed);
   Random random(seed ^ 0xB20CE25EEDULL);
   Swarm swarm;
   swarm.seed = seed;

@@ -160,6 +160,11 @@ struct Swarm {
   static constexpr uint64_t kSeedsWithHostsEnd = 140'000'000;
   uint32_t hosts = 0;
   std::string HostOf(NodeId place) const { return hosts == 0 ? "" : "host-" + std::to_string(place.value() % hosts); }
+  // These seeds run one of the workloads above on nodes in racks, and all clients name a rack. So followers serve their reads.
+  static constexpr uint64_t kSeedsWithRacks = 140'000'000;
+  static constexpr uint64_t kSeedsWithRacksEnd = 150'000'000;
+  uint32_t racks = 0;
+  std::string RackOf(NodeId place) const { return racks == 0 ? "" : "rack-" + std::to_string(place.value() % racks); }
   int64_t clock_jump_ms_max = 600'000;
   uint32_t topics_first = 2;
   uint32_t topics_max = 5;

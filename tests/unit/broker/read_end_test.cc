@@ -35,6 +35,14 @@ TEST(ReadEndTest, StaysAtGapsThatWereThereAtTheStart) {
   EXPECT_EQ(result.batches.size(), 2U);
 }
 
+TEST(ReadEndTest, NeverMovesBackToTheEndOfALaggingFollower) {
+  ReadEnd end = EndAt100();
+  partition::FetchResult result = BatchesAt({20}, 6);
+  result.high_watermark = Offset{80};
+  end.Bound(Offset{0}, &result);
+  EXPECT_EQ(end.offset(), Offset{100});
+}
+
 TEST(ReadEndTest, StaysAtAGapOfAbortedRecords) {
   ReadEnd end({.high_watermark = Offset{100}});
   partition::FetchResult result = BatchesAt({50, 400}, 0);

@@ -12,6 +12,7 @@ flotilla_test(
           compaction_state_test.cc
           copies_test.cc
           fetch_test.cc
+          follower_fetch_test.cc
           joined_batches_test.cc
           keys_test.cc
           offset_map_test.cc
