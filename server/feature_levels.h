@@ -71,6 +71,7 @@ inline constexpr Feature kMachines{10, "The setting node.machine, and clusters o
 inline constexpr Feature kDefaultTiering{10, "The setting topic.tiering."};
 inline constexpr Feature kShareGroups{10, "Kafka's share groups, and resetting a queue's offsets."};
 inline constexpr Feature kGroupMigration{10, "A consumer group changes between the classic protocol and KIP-848 while it has members."};
+inline constexpr Feature kLeaderRacks{10, "The setting leader_racks."};
 
 // Every feature, ordered by level.
 inline constexpr std::array kAll = {kBase,
@@ -117,7 +118,8 @@ inline constexpr std::array kAll = {kBase,
                                     kMachines,
                                     kDefaultTiering,
                                     kShareGroups,
-                                    kGroupMigration};
+                                    kGroupMigration,
+                                    kLeaderRacks};
 
 inline constexpr uint32_t kLowestLevel = kAll.front().level;
 inline constexpr uint32_t kHighestLevel = kAll.back().level;

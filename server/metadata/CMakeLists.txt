@@ -33,7 +33,8 @@ flotilla_library(
           image_codec.cc
           compacted_topics.cc
           leader_balance.cc
-          leader_spread.cc
+          leader_racks.cc
+    leader_spread.cc
           liveness.cc
           membership.cc
           mending.cc

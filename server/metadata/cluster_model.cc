@@ -23,6 +23,7 @@ ClusterModel::ClusterModel(const Image& image, const GroupSizes& sizes, const Cl
   AddNodes(image);
   image.topics.ForEach([&](const Uuid&, const Shared<Topic>& topic) {
     topic_replicas_.emplace_back(nodes_.size());
+    leader_racks_.push_back(LeaderRacksOf(image, *topic));
     for (const Shared<Partition>& partition : topic->partitions) AddPartition(*topic, *partition);
   });
   std::sort(partitions_.begin(), partitions_.end(),
@@ -108,6 +109,10 @@ size_t ClusterModel::Crowd(const PartitionRow& row, size_t node, size_t from) co
   size_t crowd = 0;
   for (const size_t other : row.wanted) crowd += other != node && other != from ? closeness_[node * nodes_.size() + other] : 0;
   return crowd;
+}
+
+bool ClusterModel::HasLeaderRack(const PartitionRow& row, size_t from, size_t to) const {
+  return std::ranges::any_of(row.wanted, [&](size_t node) { return InLeaderRack(row, node == from ? to : node); });
 }
 
 void ClusterModel::Move(const ReplicaMove& move) {

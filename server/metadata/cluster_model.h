@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "server/metadata/image.h"
+#include "server/metadata/leader_racks.h"
 #include "server/metadata/move_plan.h"
 
 namespace flotilla::metadata {
@@ -71,6 +72,12 @@ class ClusterModel {
 
   // The crowding of `node` (failure_domains.h) by the partition's replicas, but for those on `node` itself and on `from`.
   size_t Crowd(const PartitionRow& row, size_t node, size_t from) const;
+  // Whether the node is in the topic's leader_racks, or the topic has none.
+  bool InLeaderRack(const PartitionRow& row, size_t node) const {
+    return IsIn(leader_racks_[row.topic_number], nodes_[node].node->description.rack);
+  }
+  // Whether the partition has a replica in those racks once the one on `from` is on `to`.
+  bool HasLeaderRack(const PartitionRow& row, size_t from, size_t to) const;
   // Replicas of the topic on the node.
   uint32_t TopicReplicas(const PartitionRow& row, size_t node) const { return topic_replicas_[row.topic_number][node]; }
 
@@ -96,6 +103,7 @@ class ClusterModel {
   uint64_t moves_ = 0;
   std::vector<PartitionRow> partitions_;
   std::vector<std::vector<uint32_t>> topic_replicas_;
+  std::vector<LeaderRacks> leader_racks_;  // by topic
 };
 
 }  // namespace flotilla::metadata

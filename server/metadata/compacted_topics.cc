@@ -6,6 +6,7 @@
 #include "server/feature_levels.h"
 #include "server/metadata/config_schema.h"
 #include "server/metadata/dead_letter_topics.h"
+#include "server/metadata/leader_racks.h"
 #include "server/metadata/tiered_topics.h"
 #include "server/metadata/transactional_topics.h"
 
@@ -30,6 +31,7 @@ std::string_view CleanupOf(const Topic& topic) { return ValueIn(topic.configs, k
 uint32_t LevelOf(std::string_view name, std::string_view value) {
   if (name == kDeadLettersOfSetting) return feature::kQueues.level;
   if (name == kDefaultTieringSetting) return feature::kDefaultTiering.level;
+  if (name.ends_with(kLeaderRacksSetting)) return feature::kLeaderRacks.level;
   if (IsTieringSetting(name)) return feature::kTieredStorage.level;
   if (name == "balance_on_join" || name.starts_with("replace_")) return feature::kSelfHealing.level;
   if (name == "schema_validation") return feature::kSchemaValidation.level;

@@ -9,6 +9,7 @@
 #include "server/feature_levels.h"
 #include "server/metadata/compacted_topics.h"
 #include "server/metadata/dead_letter_topics.h"
+#include "server/metadata/leader_racks.h"
 #include "server/metadata/limits.h"
 #include "server/metadata/tiered_topics.h"
 #include "storage/base/text.h"
@@ -116,6 +117,12 @@ constexpr std::array kKeys = {
               .doc = "Where a compacted topic accepts a key. hash: only in the partition that the partitioner chooses. free: in any "
                      "partition, as in Kafka; partitions can be added, and reading by key needs a partition. The cluster setting applies "
                      "only to new topics."},
+    ConfigKey{.name = kLeaderRacksSetting,
+              .scope = ConfigScope::kTopic,
+              .type = ConfigType::kRackList,
+              .default_value = "",
+              .doc = "The racks whose nodes should lead the topic's partitions, separated by commas. Other replicas lead while those are "
+                     "down. Empty means any rack."},
     ConfigKey{.name = "local_retention_bytes",
               .scope = ConfigScope::kTopic,
               .type = ConfigType::kInteger,
@@ -383,6 +390,7 @@ std::string ConfigKey::Range() const {
   if (!choices.empty()) return std::string(choices);
   if (type == ConfigType::kBoolean) return "false|true";
   if (type == ConfigType::kTopicList) return "TOPIC,...";
+  if (type == ConfigType::kRackList) return "RACK,...";
   return (unlimited ? "-1|" : "") + std::to_string(min) + ".." + (max == kNoEnd ? "" : std::to_string(max));
 }
 
@@ -413,6 +421,7 @@ Status CheckConfig(ConfigScope scope, std::string_view name, std::string_view va
   if (IsKafkaConfig(name)) return CheckKafkaConfigValue(name, value);
   const ConfigKey& key = *FindConfigKey(scope, name);
   if (key.type == ConfigType::kTopicList) return CheckDeadLettersOf(value);
+  if (key.type == ConfigType::kRackList) return CheckLeaderRacks(value);
   if (Accepts(key, value)) return {};
   const bool misspelled = key.type == ConfigType::kInteger && !ParseInteger(value);
   return Status(Reason::kInvalidArgument, "setting " + std::string(name) + " cannot be " + Quoted(value) + "; it takes " + key.Range() +

@@ -21,7 +21,7 @@
 
 namespace flotilla::metadata {
 
-enum class ConfigType : uint8_t { kInteger, kBoolean, kChoice, kTopicList };
+enum class ConfigType : uint8_t { kInteger, kBoolean, kChoice, kTopicList, kRackList };
 enum class ConfigScope : uint8_t { kTopic, kCluster };
 
 struct ConfigKey {

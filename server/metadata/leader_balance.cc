@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <tuple>
 
+#include "server/metadata/leader_racks.h"
+
 namespace flotilla::metadata {
 namespace {
 
@@ -112,10 +114,12 @@ std::optional<LeaderTransfer> LeaderBalancer::HeirOf(const LedGroup& led, const 
   const Partition* partition = image.FindPartition(led.group);
   if (partition == nullptr) return std::nullopt;
   const auto failed = muted_.find(led.group);
+  const LeaderRacks racks = LeaderRacksOf(image, *image.FindTopic(image.groups.Find(led.group)->topic));
   const auto rank = [&](const ReplicaId& replica) {
     const auto sent = sent_.find(replica.node);
     const uint64_t leads = image.LoadOf(replica.node).preferred_leaders + (sent == sent_.end() ? 0 : sent->second);
-    return std::tuple(failed != muted_.end() && failed->second.to == replica, replica.node != partition->preferred_leader, leads, replica);
+    return std::tuple(failed != muted_.end() && failed->second.to == replica, replica.node != partition->preferred_leader,
+                      !IsIn(racks, image.FindNode(replica.node)->description.rack), leads, replica);
   };
   std::optional<ReplicaId> best;
   for (const ReplicaId& replica : led.caught_up) {

@@ -42,7 +42,8 @@ class Spreader {
   void Offer(size_t number) {
     const ClusterModel::PartitionRow& row = model_.partitions()[number];
     for (const size_t node : row.wanted) {
-      if (node != row.preferred && Leads(node)) Handovers(row.preferred, node).push_back(number);
+      const bool leaves_racks = model_.InLeaderRack(row, row.preferred) && !model_.InLeaderRack(row, node);
+      if (node != row.preferred && Leads(node) && !leaves_racks) Handovers(row.preferred, node).push_back(number);
     }
   }
 

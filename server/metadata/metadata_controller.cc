@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "server/metadata/config_schema.h"
+#include "server/metadata/leader_racks.h"
 #include "server/metadata/recovery.h"
 #include "server/metadata/replay.h"
 #include "server/metadata/voters.h"
@@ -433,7 +434,7 @@ void MetadataController::MoveReplicas() {
   options.now_ms = clock_.WallMillis();
   options.balances = now_ - leading_->since >= options_.sizes_ticks;
   const bool balancing = leading_->image->balancing.has_value();
-  const MovePlan plan = PlanMoves(*leading_->image, leading_->sizes, options);
+  MovePlan plan = PlanMoves(*leading_->image, leading_->sizes, options);
   for (const PlannedMove& move : plan.moves) {
     const Image& image = *leading_->image;
     const Partition& partition = *image.FindPartition(move.group);
@@ -444,6 +445,7 @@ void MetadataController::MoveReplicas() {
     Record target = RetargetOf(image, partition, NodesWith(partition, move.from, move.to), move.cause, options.now_ms);
     if (!Propose({std::move(target)}, Waiting{}).ok()) return;
   }
+  if (plan.leaders.empty()) plan.leaders = PlanLeaderRacks(*leading_->image);
   std::vector<Record> preferences;
   for (const PlannedLeader& change : plan.leaders) {
     Record out;
@@ -452,7 +454,7 @@ void MetadataController::MoveReplicas() {
     preferences.push_back(std::move(out));
   }
   if (!preferences.empty() && !Propose(std::move(preferences), Waiting{}).ok()) return;
-  if (!balancing || !plan.even) return;
+  if (!balancing || !plan.even || !plan.leaders.empty()) return;
   LOG(INFO) << "the cluster is balanced";
   (void)Propose({BalanceOver(options.now_ms)}, Waiting{}).ok();
 }

@@ -140,8 +140,8 @@ class Planner {
   // Where the replica on `from` had better be. The place may be busy: one that is worse is not taken for it.
   std::optional<size_t> BestPlace(const PartitionRow& row, size_t from) const {
     const auto rank = [&](size_t node) {
-      return std::tuple(model_.Crowd(row, node, from), WayBack(row, node), Busy(node), model_.TopicReplicas(row, node),
-                        nodes()[node].weight, node);
+      return std::tuple(model_.Crowd(row, node, from), !model_.HasLeaderRack(row, from, node), WayBack(row, node), Busy(node),
+                        model_.TopicReplicas(row, node), nodes()[node].weight, node);
     };
     std::optional<size_t> best;
     for (size_t node = 0; node < nodes().size(); ++node) {
@@ -214,13 +214,14 @@ class Planner {
     return nodes()[node].node->takes_replicas() && !row.WantedOn(node) && HasRoom(row, node) && !(now && Busy(node));
   }
 
-  // A replica that shares its rack with another one, to a rack with fewer of them. Partitions are looked at
-  // once, in their order: no other move makes a crowd.
+  // A replica that shares its rack with another one, to a rack with fewer of them; or one into the topic's leader_racks, if none is there.
+  // Partitions are looked at once, in their order: no other move undoes either.
   std::optional<ReplicaMove> NextOutOfCrowd(bool now) {
     if (!model_.has_racks()) return std::nullopt;
     size_t& number = now ? crowds_now_ : crowds_ever_;
     for (; number < model_.partitions().size(); ++number) {
       if (const std::optional<ReplicaMove> move = OutOfCrowd(number, now)) return move;
+      if (const std::optional<ReplicaMove> move = IntoLeaderRack(number, now)) return move;
     }
     return std::nullopt;
   }
@@ -240,6 +241,19 @@ class Planner {
       if (best) return ReplicaMove{number, from, *best};
     }
     return std::nullopt;
+  }
+
+  std::optional<ReplicaMove> IntoLeaderRack(size_t number, bool now) const {
+    const PartitionRow& row = model_.partitions()[number];
+    const size_t from = row.preferred;
+    if (model_.HasLeaderRack(row, from, from) || !Gives(row, from)) return std::nullopt;
+    const auto rank = [&](size_t node) { return std::pair(model_.TopicReplicas(row, node), nodes()[node].weight); };
+    std::optional<size_t> best;
+    for (size_t to = 0; to < nodes().size(); ++to) {
+      if (!Takes(row, to, now) || !model_.InLeaderRack(row, to) || model_.Crowd(row, to, from) > model_.Crowd(row, from, from)) continue;
+      if (!best || rank(to) < rank(*best)) best = to;
+    }
+    return best ? std::optional(ReplicaMove{number, from, *best}) : std::nullopt;
   }
 
   // From a heavy node to a light one. Each such move lowers the sum of the squares of the weights, so that
@@ -284,6 +298,7 @@ class Planner {
       if (best != nullptr && std::bit_width(row.weight) < std::bit_width(best->weight)) break;
       if (!Gives(row, from) || !Takes(row, to, false)) continue;
       if (model_.Crowd(row, to, from) > model_.Crowd(row, from, from)) continue;
+      if (model_.HasLeaderRack(row, from, from) && !model_.HasLeaderRack(row, from, to)) continue;
       ++seen;
       if (best != nullptr && skew(row) <= skew(*best)) continue;
       best = &row;

@@ -38,9 +38,11 @@ Status CheckPossible(const PartitionChoice& choice, const ResetPartition& reques
 // The topic's replication factor, or one replica if too few nodes are alive; the others are added later (replication.h).
 std::vector<NodeId> NodesForReset(const Topic& topic, const Image& image, uint64_t seed) {
   for (const uint32_t replicas : {topic.replication_factor, 1U}) {
-    const Placement placement =
-        PlaceReplicas(PlacementNodes(image, &topic),
-                      {.partitions = 1, .replication_factor = replicas, .replicas_per_node_max = NodeReplicasMax(image), .seed = seed});
+    const Placement placement = PlaceReplicas(PlacementNodes(image, &topic), {.partitions = 1,
+                                                                              .replication_factor = replicas,
+                                                                              .replicas_per_node_max = NodeReplicasMax(image),
+                                                                              .seed = seed,
+                                                                              .leader_racks = LeaderRacksOf(image, topic)});
     if (!placement.partitions.empty()) return placement.partitions.front();
   }
   return {};

@@ -48,6 +48,8 @@ class Placer {
   }
 
  private:
+  bool InLeaderRack(const PlacementNode& node) const { return IsIn(request_.leader_racks, node.rack); }
+
   static size_t Crowd(const PlacementNode& node, const std::vector<PlacementNode*>& chosen) {
     size_t crowd = 0;
     for (const PlacementNode* other : chosen) crowd += Closeness(node, *other);
@@ -55,9 +57,10 @@ class Placer {
   }
 
   PlacementNode* BestReplica(const std::vector<PlacementNode*>& chosen, size_t partition, size_t crowd_limit) {
+    const bool needs_leader = std::ranges::none_of(chosen, [this](const PlacementNode* node) { return InLeaderRack(*node); });
     const auto rank = [&](const PlacementNode& node) {
-      return std::tuple(!node.alive, Crowd(node, chosen), node.suspected, node.topic.replicas, node.load.replicas,
-                        Lot(request_.seed, partition, node.id));
+      return std::tuple(!node.alive, Crowd(node, chosen), needs_leader && !InLeaderRack(node), node.suspected, node.topic.replicas,
+                        node.load.replicas, Lot(request_.seed, partition, node.id));
     };
     PlacementNode* best = nullptr;
     for (PlacementNode& node : nodes_) {
@@ -70,7 +73,7 @@ class Placer {
 
   std::vector<PlacementNode*>::iterator BestLeader(std::vector<PlacementNode*>& chosen, size_t partition) const {
     const auto rank = [&](const PlacementNode* node) {
-      return std::tuple(!node->alive, !node->leads, node->topic.preferred_leaders, node->load.preferred_leaders,
+      return std::tuple(!node->alive, !node->leads, !InLeaderRack(*node), node->topic.preferred_leaders, node->load.preferred_leaders,
                         Lot(~request_.seed, partition, node->id));
     };
     return std::min_element(chosen.begin(), chosen.end(),
@@ -136,8 +139,11 @@ NodeId PlaceInstead(const Image& image, const Topic& topic, const Partition& par
   }
   std::vector<PlacementNode*> taken;
   for (PlacementNode& node : staying) taken.push_back(&node);
-  Placer placer(std::move(nodes),
-                {.partitions = 1, .replication_factor = 1, .replicas_per_node_max = NodeReplicasMax(image), .seed = request.seed});
+  Placer placer(std::move(nodes), {.partitions = 1,
+                                   .replication_factor = 1,
+                                   .replicas_per_node_max = NodeReplicasMax(image),
+                                   .seed = request.seed,
+                                   .leader_racks = LeaderRacksOf(image, topic)});
   const PlacementNode* best = placer.PlaceBeside(taken);
   return best == nullptr ? NodeId{} : best->id;
 }

@@ -4,7 +4,7 @@
 // Replicas of one partition stand on different machines, and in as many racks as there are. Beyond that the
 // topic is spread evenly, and among the ways to do that the one is taken that evens out what nodes carry
 // altogether; so a new, empty node takes its share of a new topic, not all of it. The first replica should
-// lead; those are spread by the same rule.
+// lead; those are spread by the same rule, within the topic's leader_racks.
 #pragma once
 
 #include <cstdint>
@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "server/metadata/image.h"
+#include "server/metadata/leader_racks.h"
 
 namespace flotilla::metadata {
 
@@ -32,6 +33,7 @@ struct PlacementRequest {
   uint32_t replication_factor = 0;
   uint64_t replicas_per_node_max = 0;
   uint64_t seed = 0;
+  LeaderRacks leader_racks = {};
 };
 
 struct Placement {

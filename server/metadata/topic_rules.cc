@@ -42,6 +42,17 @@ Status NotEnoughNodes(size_t replicas, const std::string& needed, const Image& i
 
 }  // namespace
 
+std::set<std::string> SplitNameList(std::string_view list) {
+  std::set<std::string> names;
+  if (list.empty()) return names;
+  for (size_t begin = 0; begin <= list.size();) {
+    const size_t end = std::min(list.find(',', begin), list.size());
+    names.emplace(list.substr(begin, end - begin));
+    begin = end + 1;
+  }
+  return names;
+}
+
 Status CheckTopicName(std::string_view name) {
   if (name.empty()) return BadName("the topic has no name; use 1 to 249 letters, digits, '.', '_', '-'");
   if (name.size() > limits::kTopicNameBytesMax) {

@@ -1,6 +1,7 @@
 // What a topic may be called and how large it may be.
 #pragma once
 
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -25,6 +26,8 @@ struct TopicSelector {
 // INVALID_ARGUMENT, LIMIT_EXCEEDED: empty, too long, ".", "..", or with characters other than A-Z a-z 0-9 . _
 // -
 Status CheckTopicName(std::string_view name);
+// Splits at commas. An empty name between two commas, or at either end, is returned too.
+std::set<std::string> SplitNameList(std::string_view list);
 // INVALID_ARGUMENT: not the default namespace, which is the only one.
 Status CheckNamespace(std::string_view topic_namespace);
 // INVALID_ARGUMENT: not 1, 3 or 5. NOT_ENOUGH_NODES: more than nodes that take replicas.

@@ -60,6 +60,7 @@ struct NewPartitions {
   uint32_t first = 0;
   uint32_t count = 0;
   uint32_t replication_factor = 0;
+  LeaderRacks leader_racks = {};
 };
 
 Status NoRoom(const NewPartitions& wanted, size_t placed, size_t living, const Image& image) {
@@ -86,7 +87,8 @@ Status AppendPartitions(const NewPartitions& wanted, const Image& image, const C
   const Placement placement = PlaceReplicas(std::move(nodes), {.partitions = wanted.count,
                                                                .replication_factor = wanted.replication_factor,
                                                                .replicas_per_node_max = NodeReplicasMax(image),
-                                                               .seed = context.seed});
+                                                               .seed = context.seed,
+                                                               .leader_racks = wanted.leader_racks});
   if (placement.partitions.size() < wanted.count) return NoRoom(wanted, placement.partitions.size(), living, image);
   for (uint32_t i = 0; i < wanted.count; ++i) {
     Record out;
@@ -184,7 +186,8 @@ Result<Decision> Create(const CreateTopic& request, const Image& image, const Co
                                              .id = context.fresh_id,
                                              .first = 0,
                                              .count = static_cast<uint32_t>(partitions),
-                                             .replication_factor = static_cast<uint32_t>(replication_factor)},
+                                             .replication_factor = static_cast<uint32_t>(replication_factor),
+                                             .leader_racks = LeaderRacksOf(image, WithSettings(blank, configs, {}))},
                                             image, context, &decision.records));
   if (request.copy) {
     Result<Record> mode = RecordOfNewCopy(context.fresh_id, *request.copy, image);
@@ -252,7 +255,8 @@ Result<Decision> Grow(const AddPartitions& request, const Image& image, const Co
                                              .id = topic.id,
                                              .first = static_cast<uint32_t>(now),
                                              .count = static_cast<uint32_t>(request.partition_count - now),
-                                             .replication_factor = topic.replication_factor},
+                                             .replication_factor = topic.replication_factor,
+                                             .leader_racks = LeaderRacksOf(image, topic)},
                                             image, context, &decision.records));
   return decision;
 }

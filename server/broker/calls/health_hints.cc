@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "server/metadata/failure_domains.h"
+#include "server/metadata/leader_racks.h"
 #include "server/metadata/replication.h"
 #include "server/metadata/survivors.h"
 #include "server/metadata/topic_rules.h"
@@ -106,6 +107,9 @@ std::vector<v1::HealthProblem> HealthHints(const metadata::Image& image) {
   }
   if (std::string obstacle = metadata::SystemGrowthObstacle(image); !obstacle.empty()) {
     hints.push_back(Hint(v1::HEALTH_STATUS_OK, "FEW_COORDINATORS", std::move(obstacle)));
+  }
+  if (std::string problem = metadata::LeaderRacksProblem(image); !problem.empty()) {
+    hints.push_back(Hint(v1::HEALTH_STATUS_WARNING, "LEADERS_OUTSIDE_RACKS", std::move(problem)));
   }
   std::vector<std::string> obstacles = metadata::PlanResizing(image, {}, {}).obstacles;
   metadata::PlanRegrowth(image, {}, &obstacles);

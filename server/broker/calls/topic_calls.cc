@@ -41,7 +41,8 @@ v1::ConfigType TypeOf(metadata::ConfigType type) {
     case metadata::ConfigType::kInteger: return v1::CONFIG_TYPE_INTEGER;
     case metadata::ConfigType::kBoolean: return v1::CONFIG_TYPE_BOOLEAN;
     case metadata::ConfigType::kChoice: return v1::CONFIG_TYPE_CHOICE;
-    case metadata::ConfigType::kTopicList: return v1::CONFIG_TYPE_STRING;
+    case metadata::ConfigType::kTopicList:
+    case metadata::ConfigType::kRackList: return v1::CONFIG_TYPE_STRING;
   }
   return v1::CONFIG_TYPE_UNSPECIFIED;
 }

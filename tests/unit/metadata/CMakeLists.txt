@@ -6,6 +6,7 @@ flotilla_test(
           controller_test.cc
           deleted_topics_test.cc
           failure_domains_test.cc
+          leader_racks_test.cc
           healing_test.cc
           image_test.cc
           kafka_topics_test.cc
