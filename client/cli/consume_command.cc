@@ -31,7 +31,6 @@ struct ConsumeOptions {
   std::string format = "%v\\n";
   bool json = false;
   std::string group;
-  std::string rack;
   DecodeFlags decoding;
 };
 
@@ -173,7 +172,6 @@ int Consume(Session& session, const ConsumeOptions& options) {
   if (options.group.empty()) return decoder.Finish(ConsumeAlone(session, options, *starts, print));
   return decoder.Finish(ConsumeInGroup(session, {.group = options.group,
                                                  .topic = options.topic,
-                                                 .rack = options.rack,
                                                  .start = *starts->others,
                                                  .start_option = options.start_option,
                                                  .count = options.count,
@@ -207,8 +205,6 @@ void AddConsumeCommand(Command app, Session& session) {
       .AddOption("-g,--group", options->group,
                  "Join this consumer group: members share the partitions and commit offsets; default: no group")
       .Excludes(partitions);
-  command.AddOption("--rack", options->rack, "This member's rack: it prefers partitions whose leader is in the same rack; default: none")
-      .Needs("--group");
   command.AddFlag("--skip-trimmed", options->skip_trimmed, "Continue at the log start offset if the next records were deleted")
       .Excludes("--group");
   command.AddChoice(

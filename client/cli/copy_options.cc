@@ -18,7 +18,8 @@ constexpr Duration kCopyProgressInterval = std::chrono::milliseconds(200);
 constexpr Duration kCopyLogInterval = std::chrono::seconds(5);
 
 client::Result<client::ClientOptions> ProfileClusterOptions(Session& session, const std::string& name, const Profile& profile) {
-  client::ClientOptions options{.brokers = profile.brokers, .call_timeout = session.timeout(), .tls = profile.tls};
+  client::ClientOptions options{
+      .brokers = profile.brokers, .call_timeout = session.timeout(), .tls = profile.tls, .rack = session.options.rack};
   if (!profile.login.token.empty()) {
     options.token_callback =
         LoginToken{.directory = session.config_directory(), .profile = name, .first = profile.login, .cluster = options};

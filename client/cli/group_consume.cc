@@ -77,7 +77,6 @@ class PrintingMember {
                                          .records_max = kGroupRecordsPerPoll,
                                          .auto_commit = false,
                                          .give_up_after = session_.timeout(),
-                                         .rack = options_.rack,
                                          .until_end = options_.until_end};
     options.on_assigned = [this](const Partitions&) { progress_at_ = SystemClock().Now(); };
     options.on_revoked = [this](const Partitions& revoked) { OnRevoked(revoked); };

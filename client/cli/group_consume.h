@@ -18,7 +18,6 @@ namespace flotilla::cli {
 struct GroupConsumeOptions {
   std::string group;
   std::string topic;
-  std::string rack;
   client::StartAt start;          // in partitions without a committed offset
   std::string start_option;       // the option that chose `start`; empty: it is the default
   std::optional<uint64_t> count;  // exit after this many records

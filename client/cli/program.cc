@@ -76,6 +76,9 @@ void AddGlobalOptions(Command app, GlobalOptions& options) {
   app.AddOption("--token-file", options.token_file,
                 "File with an identity provider's token; default: FLOTILLA_TOKEN_FILE, or the profile's")
       .ValueName("FILE");
+  app.AddOption("--rack", options.rack, "This machine's rack or zone: records are read from a replica there; default: from the leader")
+      .Environment("FLOTILLA_RACK")
+      .ValueName("NAME");
   app.AddOption("--profile", options.profile, "Connection profile for options that are not given, or 'none'; default: the current profile")
       .Environment("FLOTILLA_PROFILE")
       .ValueName("NAME");

@@ -223,7 +223,8 @@ client::ClientOptions Session::client_options() const {
           .user = options.user,
           .password = options.password,
           .token_file = options.token_file,
-          .token_callback = options.token_callback};
+          .token_callback = options.token_callback,
+          .rack = options.rack};
 }
 
 client::Client& Session::client() {

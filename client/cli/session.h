@@ -39,6 +39,7 @@ struct GlobalOptions {
   std::string token_file = {};
   // For `flotilla login`, and a token on the standard input.
   std::function<client::Result<std::string>()> token_callback = {};
+  std::string rack = {};
 };
 
 // The world around the program, so that tests have one of their own.

@@ -21,6 +21,8 @@ namespace flotilla::copy {
 inline constexpr char kMirrorRoot[] = "/flotilla.mirror";
 // The setting of a dead-letter topic. SourceTopic::config has it only for those, because older clusters do not know it.
 inline constexpr char kDeadLettersOfConfig[] = "dead_letters_of";
+// It names the racks of one cluster, and is never copied.
+inline constexpr char kLeaderRacksConfig[] = "leader_racks";
 
 // SourceTopic::config has the settings of tiered storage only if they are not the defaults. A copy gets them when it is created, if its
 // cluster has an object store. Afterwards they are that cluster's own.

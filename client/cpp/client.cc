@@ -14,6 +14,7 @@
 #include "client/cpp/node_monitor.h"
 #include "flotilla/v1/security.pb.h"
 #include "proto/methods.h"
+#include "storage/base/text.h"
 #include "storage/base/utf8.h"
 
 namespace flotilla::client {
@@ -114,10 +115,24 @@ std::shared_ptr<Identity> IdentityOf(Client& client) {
 Result<std::vector<std::string>> BrokersOf(const ClientOptions& options, const Error& tls_error) {
   if (!tls_error.ok()) return tls_error;
   if (Error error = CheckIdentity(options); !error.ok()) return error;
+  if (Error error = CheckRack(options.rack); !error.ok()) return error;
   return ParseBrokers(options.brokers);
 }
 
+constexpr size_t kRackBytesMax = 249;
+
 }  // namespace
+
+Error CheckRack(std::string_view rack) {
+  if (rack.size() <= kRackBytesMax && PercentEncoded(rack, "._-") == rack) return {};
+  return Error(ErrorCode::kInvalidArgument, reasons::kInvalidArgument, Retry::kNever,
+               "\"" + EscapeBytes(rack.substr(0, kRackBytesMax)) + "\" is not a rack; use at most 249 letters, digits, '.', '_' and '-'");
+}
+
+// A group member's rack, and Kafka's client.rack, may have characters that gRPC does not allow.
+Metadata RackMetadata(std::string_view rack) {
+  return rack.empty() ? Metadata() : Metadata{{"flotilla-rack", PercentEncoded(rack.substr(0, kRackBytesMax))}};
+}
 
 std::unique_ptr<google::protobuf::Message> WithRequestId(const google::protobuf::Message& request) {
   const google::protobuf::FieldDescriptor* field = request.GetDescriptor()->FindFieldByName("request_id");
@@ -198,7 +213,7 @@ Client::Client(ClientOptions options)
     : options_(std::move(options)),
       tls_keys_(ReadTlsKeys(options_.tls)),
       brokers_(BrokersOf(options_, tls_keys_.error())),
-      view_(clock_, brokers_.ok() ? *brokers_ : std::vector<std::string>()),
+      view_(clock_, brokers_.ok() ? *brokers_ : std::vector<std::string>(), options_.rack),
       identity_(brokers_.ok() ? IdentityOf(*this) : nullptr),
       discovery_(std::make_shared<Discovery>(*this)),
       monitor_(std::make_shared<NodeMonitor>(*this, identity_)),

@@ -61,7 +61,15 @@ struct ClientOptions {
   // thread of the client, and must not use the client.
   std::string token_file = {};
   std::function<Result<std::string>()> token_callback = {};
+  // This process's rack or availability zone, as in node.rack. Consumers read from a replica there, and the brokers count what crosses
+  // racks. Default: none, and consumers read from the leaders.
+  std::string rack = {};
 };
+
+// INVALID_ARGUMENT: no node can have this rack. Every call returns the same error.
+Error CheckRack(std::string_view rack);
+// The gRPC metadata that names a client's rack. Empty without one.
+Metadata RackMetadata(std::string_view rack);
 
 // Returns the JWT of token_file or token_callback, without surrounding white space.
 Result<std::string> ReadProviderToken(const ClientOptions& options);

@@ -1,6 +1,7 @@
 #include "client/cpp/cluster_view.h"
 
 #include <algorithm>
+#include <tuple>
 
 #include "flotilla/v1/cluster.pb.h"
 
@@ -17,9 +18,11 @@ void ClusterView::Learn(const v1::GetMetadataResponse& answer) {
   const MutexLock lock(mutex_);
   if (answer.nodes_size() > 0) {
     nodes_.clear();
+    racks_.clear();
     // The only node is where it was reached. Its own idea of its address is wrong behind a container's port or a tunnel.
     single_node_ = answer.nodes_size() == 1;
     for (const v1::Node& node : answer.nodes()) {
+      if (!node.rack().empty()) racks_[node.client_address()] = node.rack();
       if (!single_node_ && !node.client_address().empty() && node.state() != v1::NODE_STATE_DEAD) {
         nodes_[node.node_id()] = node.client_address();
       }
@@ -31,6 +34,10 @@ void ClusterView::Learn(const v1::GetMetadataResponse& answer) {
     if (topic.id != ref.topic_id()) topic = Topic{.id = ref.topic_id()};
     topic.partition_count = std::max(topic.partition_count, metadata.topic().partition_count());
     for (const v1::Partition& partition : metadata.partitions()) {
+      std::vector<int32_t>& voters = topic.voters[partition.partition()] = {};
+      for (const v1::Replica& replica : partition.replicas()) {
+        if (replica.role() != v1::REPLICA_ROLE_LEARNER) voters.push_back(replica.node_id());
+      }
       Leader& leader = topic.leaders[partition.partition()];
       if (partition.leader_epoch() >= leader.epoch) {
         leader = {.node_id = partition.leader_node_id(), .epoch = partition.leader_epoch(), .sole_replica = partition.replicas_size() == 1};
@@ -102,15 +109,37 @@ std::string ClusterView::AddressFor(std::string_view topic, int32_t partition) c
   const MutexLock lock(mutex_);
   if (const auto it = topics_.find(topic); it != topics_.end()) {
     if (const auto leader = it->second.leaders.find(partition); leader != it->second.leaders.end()) {
-      const auto node = nodes_.find(leader->second.node_id);
-      const bool trusted = node != nodes_.end() && (IsListed(bootstrap_, node->second) || IsListed(verified_, node->second));
       // An isolated node still serves a partition that has no other replica.
       const NodeState worst = leader->second.sole_replica ? NodeState::kIsolated : NodeState::kLive;
-      if (trusted && !Avoided(node->second) && StateOf(node->second) <= worst) return node->second;
+      if (const std::string* address = UsableAddress(leader->second.node_id, worst)) return *address;
     }
   }
   const std::vector<std::string> addresses = AddressesLocked();
   return addresses.empty() ? std::string() : addresses.front();
+}
+
+std::string ClusterView::ReplicaAddressFor(std::string_view topic, int32_t partition, std::string_view rack) const {
+  std::string leader = AddressFor(topic, partition);
+  if (rack.empty()) return leader;
+  const MutexLock lock(mutex_);
+  const auto known = topics_.find(topic);
+  if (IsInRack(leader, rack) || known == topics_.end() || !known->second.voters.contains(partition)) return leader;
+  for (const int32_t node_id : known->second.voters.at(partition)) {
+    const std::string* address = UsableAddress(node_id, NodeState::kLive);
+    if (address != nullptr && IsInRack(*address, rack)) return *address;
+  }
+  return leader;
+}
+
+const std::string* ClusterView::UsableAddress(int32_t node_id, NodeState worst) const {
+  const auto node = nodes_.find(node_id);
+  const bool trusted = node != nodes_.end() && (IsListed(bootstrap_, node->second) || IsListed(verified_, node->second));
+  return trusted && !Avoided(node->second) && StateOf(node->second) <= worst ? &node->second : nullptr;
+}
+
+bool ClusterView::IsInRack(const std::string& address, std::string_view rack) const {
+  const auto known = racks_.find(address);
+  return known != racks_.end() && known->second == rack;
 }
 
 std::vector<std::string> ClusterView::Addresses() const {
@@ -135,7 +164,7 @@ std::vector<std::string> ClusterView::AddressesLocked() const {
   if (addresses.empty()) return addresses;
   std::rotate(addresses.begin(), addresses.begin() + static_cast<std::ptrdiff_t>(first_ % addresses.size()), addresses.end());
   std::stable_sort(addresses.begin(), addresses.end(), [this](const std::string& a, const std::string& b) FLOTILLA_REQUIRES(mutex_) {
-    return std::pair(StateOf(a), Avoided(a)) < std::pair(StateOf(b), Avoided(b));
+    return std::tuple(StateOf(a), Avoided(a), !IsInRack(a, rack_)) < std::tuple(StateOf(b), Avoided(b), !IsInRack(b, rack_));
   });
   return addresses;
 }

@@ -32,7 +32,9 @@ class ClusterView {
   // How long a node that failed is asked last.
   static constexpr Duration kAvoidFor = std::chrono::seconds(1);
 
-  ClusterView(const Clock& clock, std::vector<std::string> bootstrap) : clock_(clock), bootstrap_(std::move(bootstrap)) {}
+  // Where any node will do, those in `rack` come first.
+  ClusterView(const Clock& clock, std::vector<std::string> bootstrap, std::string rack = {})
+      : clock_(clock), bootstrap_(std::move(bootstrap)), rack_(std::move(rack)) {}
 
   void Learn(const v1::GetMetadataResponse& answer);
   // Ignored when an epoch at least as new is known.
@@ -55,6 +57,8 @@ class ClusterView {
   void Forget(std::string_view topic);
   // Where to send what is for this partition: its leader, else any node. Empty only when no broker was given.
   std::string AddressFor(std::string_view topic, int32_t partition) const;
+  // Where to read the partition: a live replica in `rack`, the leader if that is one. Otherwise as AddressFor.
+  std::string ReplicaAddressFor(std::string_view topic, int32_t partition, std::string_view rack) const;
   // All addresses, those that failed lately last. Begins with another one after each Avoid.
   std::vector<std::string> Addresses() const;
 
@@ -68,15 +72,21 @@ class ClusterView {
     std::string id;
     int32_t partition_count = 0;
     std::map<int32_t, Leader> leaders;
+    std::map<int32_t, std::vector<int32_t>> voters = {};  // node ids, by partition
   };
+  // Null: the node is dead, not verified, avoided, or in a state worse than `worst`.
+  const std::string* UsableAddress(int32_t node_id, NodeState worst) const FLOTILLA_REQUIRES(mutex_);
+  bool IsInRack(const std::string& address, std::string_view rack) const FLOTILLA_REQUIRES(mutex_);
   bool Avoided(const std::string& address) const FLOTILLA_REQUIRES(mutex_);
   NodeState StateOf(const std::string& address) const FLOTILLA_REQUIRES(mutex_);
   std::vector<std::string> AddressesLocked() const FLOTILLA_REQUIRES(mutex_);
 
   const Clock& clock_;
   const std::vector<std::string> bootstrap_;
+  const std::string rack_;
   mutable Mutex mutex_;
   std::map<int32_t, std::string> nodes_ FLOTILLA_GUARDED_BY(mutex_);  // client addresses
+  std::map<std::string, std::string> racks_ FLOTILLA_GUARDED_BY(mutex_);  // by client address
   std::vector<std::string> verified_ FLOTILLA_GUARDED_BY(mutex_);
   std::map<std::string, Topic, std::less<>> topics_ FLOTILLA_GUARDED_BY(mutex_);
   std::map<std::string, MonotonicTime, std::less<>> avoided_until_ FLOTILLA_GUARDED_BY(mutex_);

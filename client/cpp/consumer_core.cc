@@ -53,8 +53,9 @@ class ConsumerCore::Subscription final : public StreamEvents, public std::enable
   const std::weak_ptr<ConsumerCore> core_;
 };
 
-ConsumerCore::ConsumerCore(Client& client, ConsumerOptions options) : client_(client), options_(std::move(options)) {
-  look_at_ = client_.clock().Now() + kLookEvery;
+ConsumerCore::ConsumerCore(Client& client, ConsumerOptions options, const std::string& rack)
+    : client_(client), options_(std::move(options)), rack_(rack.empty() ? client.options().rack : rack) {
+  look_at_ = return_at_ = client_.clock().Now() + kLookEvery;
 }
 
 Result<ConsumerEvent> ConsumerCore::Next(Duration wait) {
@@ -63,6 +64,7 @@ Result<ConsumerEvent> ConsumerCore::Next(Duration wait) {
   ConsumerEvent event;
   {
     std::unique_lock lock(mutex_);
+    if (!rack_.empty()) ReturnToRack(client_.clock().Now());
     if (to_subscribe_) Subscribe(client_.clock().Now());
     while (queue_.empty()) {
       if (!final_error_.ok()) return final_error_;
@@ -229,7 +231,7 @@ void ConsumerCore::Subscribe(MonotonicTime now) {
   std::multimap<std::string, std::vector<TopicPartition>> by_address;  // one for each subscription
   for (const auto& [place, partition] : partitions_) {
     if (partition.finished || partition.paused || partition.from) continue;
-    const std::string address = client_.view().AddressFor(place.topic, place.partition);
+    const std::string address = client_.view().ReplicaAddressFor(place.topic, place.partition, rack_);
     const auto [first, end] = by_address.equal_range(address);
     const bool fits = first != end && std::prev(end)->second.size() < kSubscribedPartitionsMax;
     (fits ? std::prev(end) : by_address.emplace(address, std::vector<TopicPartition>()))->second.push_back(place);
@@ -239,7 +241,7 @@ void ConsumerCore::Subscribe(MonotonicTime now) {
     for (const TopicPartition& place : places) partitions_[place].from = subscription;
     subscriptions_.push_back(subscription);
     // Only written to: gRPC calls back on its own threads, which wait for the mutex.
-    subscription->stream = client_.ConnectionTo(address)->Open(PathOf<v1::SubscribeRequest>(), {}, subscription);
+    subscription->stream = client_.ConnectionTo(address)->Open(PathOf<v1::SubscribeRequest>(), RackMetadata(rack_), subscription);
     subscription->stream->set_mode(CallMode::kRepeatable);
     subscription->stream->WriteOnlyRequest(RequestFor(places).SerializeAsString());
   }
@@ -285,6 +287,17 @@ void ConsumerCore::LookForPartitions(MonotonicTime now) {
   for (auto number = static_cast<int32_t>(partitions_.size()); number < count; ++number) {
     partitions_.try_emplace({.topic = options_.topic, .partition = number});  // from its beginning
     to_subscribe_ = true;
+  }
+}
+
+void ConsumerCore::ReturnToRack(MonotonicTime now) {
+  if (now < return_at_) return;
+  return_at_ = now + kLookEvery;
+  for (const auto& [place, partition] : partitions_) {
+    if (!partition.from || partition.finished) continue;
+    client_.discovery().RefreshInBackground(place.topic, kLookEvery);
+    if (client_.view().ReplicaAddressFor(place.topic, place.partition, rack_) != partition.from->address)
+      Leave(std::shared_ptr(partition.from));
   }
 }
 

@@ -1,4 +1,4 @@
-// The implementation of Consumer, also used by GroupConsumer: one subscription per node that leads some of the partitions. gRPC's threads
+// The implementation of Consumer, also used by GroupConsumer: one subscription per node that serves some of the partitions. gRPC's threads
 // fill a queue that Next drains; a subscription is read only while the queue has free space. One mutex guards all state.
 #pragma once
 
@@ -30,8 +30,8 @@ v1::StartPosition PositionOf(const StartAt& start);
 class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
  public:
   // Reads partitions of `options.topic` and ends when all of them have ended. Without a topic: reads the partitions given to Add, and never
-  // ends.
-  ConsumerCore(Client& client, ConsumerOptions options);
+  // ends. `rack` replaces the client's, unless it is empty.
+  ConsumerCore(Client& client, ConsumerOptions options, const std::string& rack = {});
 
   Result<ConsumerEvent> Next(Duration wait);
   // Waits until Next has something, or Interrupt was called.
@@ -83,6 +83,8 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   void Leave(const std::shared_ptr<Subscription>& subscription);
   bool AllFinished() const;
   void LookForPartitions(MonotonicTime now);
+  // Leaves the subscriptions that a node in the rack can serve by now.
+  void ReturnToRack(MonotonicTime now);
   std::set<std::string> TopicsOf(const std::shared_ptr<Subscription>& subscription) const;
   bool FinishTopic(const Error& error);
 
@@ -97,6 +99,7 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
 
   Client& client_;
   const ConsumerOptions options_;
+  const std::string rack_;
 
   mutable std::mutex mutex_;  // guards all below
   std::condition_variable arrived_;
@@ -109,6 +112,7 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   MonotonicTime retry_at_;
   std::optional<MonotonicTime> failing_since_;
   MonotonicTime look_at_;
+  MonotonicTime return_at_;
   bool to_subscribe_ = false;  // some partition may be read by no subscription
   bool interrupted_ = false;
   Error last_error_;

@@ -98,6 +98,7 @@ struct GroupConsumerOptions {
   std::function<void(const GroupNotice&)> on_notice = {};
 
   // This process's rack, as in node.rack. As far as the assignment stays balanced, it gets partitions whose leaders are in this rack.
+  // It reads the others from a follower there. Default: ClientOptions.rack.
   std::string rack = {};
   // Reads each partition only up to the end that it has when it is assigned: see at_end. In a compacted topic the end moves on when
   // compaction overtakes the member, so that no key is missed.

@@ -34,10 +34,12 @@ GroupConsumerCore::GroupConsumerCore(Client& client, const GroupConsumerOptions&
     : client_(client),
       options_(options),
       member_(NewRequestId()),
-      reader_(std::make_shared<ConsumerCore>(client, ConsumerOptions{.until_end = options.until_end,
-                                                                     .buffer_bytes = options.buffer_bytes,
-                                                                     .verify_checksum = options.verify_checksum,
-                                                                     .give_up_after = options.give_up_after})),
+      reader_(std::make_shared<ConsumerCore>(client,
+                                             ConsumerOptions{.until_end = options.until_end,
+                                                             .buffer_bytes = options.buffer_bytes,
+                                                             .verify_checksum = options.verify_checksum,
+                                                             .give_up_after = options.give_up_after},
+                                             options.rack)),
       places_(options.records_max) {}
 
 Result<FetchedMessage> GroupConsumerCore::Next(Duration wait) {

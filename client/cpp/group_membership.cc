@@ -45,7 +45,7 @@ v1::JoinGroupRequest GroupConsumerCore::JoinRequest() const {
   for (const std::string& topic : options_.topics) request.add_topics(topic);
   request.set_member(member_);
   request.set_instance(options_.instance);
-  request.set_rack(options_.rack);
+  request.set_rack(options_.rack.empty() ? client_.options().rack : options_.rack);
   request.set_session_ms(static_cast<int32_t>(Millis(options_.session)));
   *request.mutable_start() = PositionOf(options_.start);
   request.set_max_wait_ms(static_cast<int32_t>(Millis(kJoinWait)));

@@ -268,7 +268,7 @@ std::shared_ptr<ProducerCore::NodeStream> ProducerCore::StreamFor(size_t number)
   std::shared_ptr<NodeStream>& stream = streams_[address];
   if (!stream || stream->ended) {
     stream = std::make_shared<NodeStream>(weak_from_this(), address);
-    Metadata metadata;
+    Metadata metadata = RackMetadata(client_.options().rack);
     if (options_.require_leader) metadata.emplace_back("flotilla-require-leader", "1");
     stream->stream = client_.ConnectionTo(address)->Open(PathOf<v1::ProduceStreamRequest>(), metadata, stream);
   }

@@ -118,6 +118,8 @@ class ConfigLoader {
     for (const char* name : {"cluster.cert", "cluster.api_key_file"}) Require(name, "cluster.ca");
     Require("cluster.cert", "cluster.key");
     Require("cluster.key", "cluster.cert");
+    if (config_.kafka.own_rack_only && config_.rack.empty())
+      Reject("kafka.own_rack_only", "is true, but the gateway has no rack; set kafka.rack");
     const bool has_credentials = !config_.cluster_tls.cert_file.empty() || !config_.api_key_file.empty();
     config_.kafka.allow_anonymous = config_.allow_anonymous.value_or(!has_credentials);
     config_.kafka.cluster_uses_tls = !config_.cluster_tls.ca_file.empty();

@@ -181,7 +181,10 @@ std::vector<Setting> SettingsOf(GatewayConfig& target) {
       {"kafka.broker_id", CountField(&target.broker_id, 0, std::numeric_limits<int32_t>::max()),
        "The broker id that clients see. 0: the cluster assigns one to the advertised address."},
       {"kafka.rack", TextField(&target.rack),
-       "The rack of this gateway. Clients are sent to a gateway in the rack of a partition's preferred leader."},
+       "The rack of this gateway. Clients are sent to a gateway in the rack of a partition's preferred leader, and consumers to one in "
+       "their client.rack."},
+      {"kafka.own_rack_only", BoolField(&own.own_rack_only),
+       "Whether clients that bootstrap here see only the gateways in kafka.rack, and read from a replica there without client.rack."},
       {"kafka.listener_name", ParsedField(&target.listener_name, target.listener_name, &ParseListenerName),
        "Clients see only the gateways with the same name, such as external. Use one name for each network of clients."},
       {"kafka.allow_anonymous", ParsedField(&target.allow_anonymous, "", &config::ParseBool),

@@ -23,6 +23,7 @@ Result<client::ClientOptions> ClientOptionsOf(const GatewayConfig& settings) {
   client::ClientOptions options;
   options.brokers.push_back(settings.brokers);
   options.tls = settings.cluster_tls;
+  if (client::CheckRack(settings.rack).ok()) options.rack = settings.rack;  // no node is in any other
   if (!settings.api_key_file.empty()) {
     if (const std::string shown = cli::ShownSecretPath(settings.api_key_file); shown != settings.api_key_file) {
       return Status(Reason::kInvalidArgument, "cluster.api_key_file: cannot find " + shown);
@@ -183,7 +184,8 @@ void Gateway::StartShards() {
 }
 
 void Gateway::PublishGateways() {
-  for (Shard* shard : shards_) shard->loop.Dispatch([shard, gateways = registry_->gateways()] { shard->gateways = gateways; });
+  for (Shard* shard : shards_)
+    shard->loop.Dispatch([shard, gateways = registry_->gateways(config_.kafka.own_rack_only)] { shard->gateways = gateways; });
 }
 
 Task<void> Gateway::Serve(const ServiceManager& manager, std::ostream& out) {

@@ -27,7 +27,7 @@ from access_scene import AccessScene
 from kafka_wire import KafkaConnection
 from nodes import PATIENCE_S, Cluster, gateway_program, wait_until
 from ports import free_ports
-from processes import Service
+from processes import Place, Service
 from scene import ClusterTest
 from secured import Secured, run_cli, said
 
@@ -38,15 +38,16 @@ READY_LINE = re.compile(r"^flotilla-gateway is ready: .* broker_id=(\d+) ", re.M
 class Gateway(Service):
     """One flotilla-gateway."""
 
-    def __init__(self, number, directory, brokers, *settings):
-        self.address, metrics_address = (f"127.0.0.1:{port}" for port in free_ports(2))
+    def __init__(self, number, directory, brokers, *settings, place=Place()):
+        self.address, metrics_address = (f"{place.host}:{port}" for port in free_ports(2))
+        self._place = place
         super().__init__("gateway", number, directory, metrics_address)
         self.broker_id = None
         listeners = {"kafka": {"listen": self.address}, "metrics": {"listen": metrics_address}}
         self.configure({"cluster": {"brokers": brokers}, "groups": {"initial_rebalance_delay": "0s"}}, listeners, *settings)
 
     def start(self, wait=True):
-        self.launch(gateway_program())
+        self.launch(*self._place.wrapper(), gateway_program())
         if wait:
             self.wait_until_ready()
 
@@ -69,10 +70,10 @@ class GatewayCluster(Cluster):
         self.gateways = []
         self._gateway_settings = gateway_settings
 
-    def add_gateway(self, *settings):
+    def add_gateway(self, *settings, place=Place()):
         """The gateway is not started yet."""
         number = max((gateway.number for gateway in self.gateways), default=0) + 1
-        self.gateways.append(Gateway(number, self.directory, self.addresses(), *self._gateway_settings, *settings))
+        self.gateways.append(Gateway(number, self.directory, self.addresses(), *self._gateway_settings, *settings, place=place))
         return self.gateways[-1]
 
     def wait_until_gateways_agree(self):

@@ -108,9 +108,13 @@ class EngineScene(GatewayScene):
         shell.wait_for_success()
 
 
-def main(*more_tools):
+def require_tools(*more_tools):
     for tool in ("java", "mvn", *more_tools):
         if shutil.which(tool) is None:
             print(f"skipped {pathlib.Path(sys.argv[0]).name}: {tool} is not installed")
             sys.exit(SKIPPED)
+
+
+def main(*more_tools):
+    require_tools(*more_tools)
     scene.main()

@@ -146,7 +146,7 @@ class FlotillaReader final : public Reader {
     std::map<std::string, std::vector<CursorId>> to_probe;
     std::set<CallId> misrouted;
     for (const auto& [id, cursor] : cursors_) {
-      const std::string address = calls_.AddressFor(cursor.from.topic.name, cursor.from.partition);
+      const std::string address = calls_.AddressFor(cursor.from.topic.name, cursor.from.partition, client_.options().rack);
       if (!cursor.probing && now >= cursor.probe_at) to_probe[address].push_back(id);
       if (cursor.subscription == 0 && !cursor.suspect && now >= cursor.subscribe_at) to_subscribe[address].push_back(id);
       if (cursor.subscription != 0 && subscriptions_.at(cursor.subscription).address != address) misrouted.insert(cursor.subscription);

@@ -167,6 +167,7 @@ class FlotillaSource final : public Source {
     Settings effective;
     for (const v1::ConfigEntry& entry : response.entries()) {
       if (IsTieringConfig(entry.name()) && entry.source() == v1::CONFIG_SOURCE_DEFAULT) continue;
+      if (entry.name() == kLeaderRacksConfig) continue;
       if (entry.name() != kDeadLettersOfConfig || !entry.value().empty()) effective[entry.name()] = entry.value();
     }
     if (response.version() == topic.config_version()) effective_settings_[own] = effective;

@@ -66,9 +66,9 @@ class NodeCalls::StreamArrivals final : public client::StreamEvents, public std:
  public:
   StreamArrivals(CallId id, std::shared_ptr<Inbox> inbox) : id_(id), inbox_(std::move(inbox)) {}
 
-  std::shared_ptr<client::Stream> Open(client::Connection& connection, const std::string& method) {
+  std::shared_ptr<client::Stream> Open(client::Connection& connection, const std::string& method, const client::Metadata& metadata) {
     const MutexLock lock(mutex_);  // gRPC calls back on its own threads, which wait until `stream_` is set
-    std::shared_ptr<client::Stream> stream = connection.Open(method, {}, shared_from_this());
+    std::shared_ptr<client::Stream> stream = connection.Open(method, metadata, shared_from_this());
     stream_ = stream;
     return stream;
   }
@@ -97,10 +97,10 @@ NodeCalls::NodeCalls(client::Client& client) : client_(client), inbox_(std::make
 // A connection cancels its calls, and waits for their last callbacks.
 NodeCalls::~NodeCalls() = default;
 
-std::string NodeCalls::AddressFor(const std::string& topic, int32_t partition) {
+std::string NodeCalls::AddressFor(const std::string& topic, int32_t partition, std::string_view rack) {
   const bool known = partition < client_.view().PartitionCount(topic).value_or(0);
   client_.discovery().RefreshInBackground("", known ? kLeaderRefreshIntervalMax : kLeaderRefreshIntervalMin);
-  return client_.view().AddressFor(topic, partition);
+  return client_.view().ReplicaAddressFor(topic, partition, rack);
 }
 
 client::Connection& NodeCalls::ConnectionTo(const std::string& address) {
@@ -115,7 +115,8 @@ CallId NodeCalls::Call(const std::string& address, const std::string& method, st
     if (response.ok()) inbox->Push({.call = id, .message = *std::move(response)});
     else inbox->Push({.call = id, .error = response.error()});
   };
-  const auto call = ConnectionTo(address).StartCall(method, {Bytes(std::move(request))}, timeout, {}, done);
+  const auto call =
+      ConnectionTo(address).StartCall(method, {Bytes(std::move(request))}, timeout, client::RackMetadata(client_.options().rack), done);
   call->set_mode(client::CallMode::kRepeatable);
   calls_[id] = {.address = address, .unary = call};
   return id;
@@ -123,7 +124,8 @@ CallId NodeCalls::Call(const std::string& address, const std::string& method, st
 
 CallId NodeCalls::OpenStream(const std::string& address, const std::string& method, std::optional<std::string> only_request) {
   const CallId id = ++last_call_;
-  const std::shared_ptr<client::Stream> stream = std::make_shared<StreamArrivals>(id, inbox_)->Open(ConnectionTo(address), method);
+  const std::shared_ptr<client::Stream> stream =
+      std::make_shared<StreamArrivals>(id, inbox_)->Open(ConnectionTo(address), method, client::RackMetadata(client_.options().rack));
   stream->set_mode(client::CallMode::kRepeatable);
   calls_[id] = {.address = address, .stream = stream};
   if (only_request) stream->WriteOnlyRequest(*std::move(only_request));

@@ -32,8 +32,8 @@ class NodeCalls {
   NodeCalls(const NodeCalls&) = delete;
   NodeCalls& operator=(const NodeCalls&) = delete;
 
-  // The partition's leader, or else any node, which forwards. Unknown leaders are looked up in the background.
-  std::string AddressFor(const std::string& topic, int32_t partition);
+  // A replica in `rack`, or else the partition's leader, or else any node, which forwards. Unknown leaders are looked up in the background.
+  std::string AddressFor(const std::string& topic, int32_t partition, std::string_view rack = {});
 
   // A unary call, which has one arrival.
   CallId Call(const std::string& address, const std::string& method, std::string request, Duration timeout);

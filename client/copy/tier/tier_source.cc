@@ -223,6 +223,7 @@ Result<std::vector<SourceTopic>> TierSource::ListTopics(const std::vector<std::s
                       .config = stored.description.settings,
                       .holes = stored.holes};
     std::ranges::copy(stored.missing_folders, std::back_inserter(for_restore_ ? topic.holes : topic.pending_holes));
+    topic.config.erase(kLeaderRacksConfig);
     topic.config["cleanup"] = "delete";  // whatever the destination's default
     if (for_restore_) topic.config["retention_ms"] = topic.config["retention_bytes"] = "-1";
     topics.push_back(std::move(topic));

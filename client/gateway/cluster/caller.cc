@@ -2,10 +2,12 @@
 
 #include <algorithm>
 
+#include "client/cpp/client.h"
+
 namespace flotilla::gateway {
 
 client::Metadata Caller::ToMetadata() const {
-  client::Metadata metadata;
+  client::Metadata metadata = client::RackMetadata(rack);
   if (!address.empty()) metadata.emplace_back("flotilla-for-address", address);
   if (!user.empty()) metadata.emplace_back("flotilla-for-user", user);
   if (!credential_id.empty()) metadata.emplace_back("flotilla-for-credential", credential_id);

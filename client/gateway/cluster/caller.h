@@ -45,6 +45,8 @@ struct Caller {
   std::optional<MonotonicTime> token_expiry;
   // Printable ASCII: the registry's topic, a space, and a change that this caller has made, for the audit log.
   std::string registry_change;
+  // The client's, if it is known. Followers may then serve its fetches.
+  std::string rack;
 };
 
 }  // namespace flotilla::gateway

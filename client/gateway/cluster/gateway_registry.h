@@ -42,7 +42,7 @@ class GatewayRegistry {
   Task<void> Maintain(std::stop_token stop, std::function<void()> on_refresh);
 
   const GatewayInfo& self() const { return self_; }
-  LiveGateways gateways() const { return {self_, live_, epoch_}; }
+  LiveGateways gateways(bool own_rack_only = false) const { return {self_, live_, epoch_, own_rack_only}; }
 
  private:
   using Entries = std::map<int32_t, std::string>;  // values by broker id

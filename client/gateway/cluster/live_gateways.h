@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -27,23 +28,28 @@ struct Location {
 
 class LiveGateways {
  public:
-  LiveGateways() : live_(1) {}
-  LiveGateways(GatewayInfo self, std::vector<GatewayInfo> live, int32_t epoch)
-      : self_(std::move(self)), live_(std::move(live)), epoch_(epoch) {}
+  LiveGateways() : live_(1), shown_(1) {}
+  LiveGateways(GatewayInfo self, std::vector<GatewayInfo> live, int32_t epoch, bool own_rack_only = false);
 
   const GatewayInfo& self() const { return self_; }
   // By broker id; always includes this gateway. The reference is valid until the next co_await.
   const std::vector<GatewayInfo>& live() const { return live_; }
-  // The gateway that clients should use for a partition or a group. Gateways with the same list agree, and a change of the list moves
-  // only the keys of the gateway that came or went. Any gateway can serve any key. One in the rack of `near` is preferred, and then one on
-  // its host.
+  // Those that clients see as brokers: all, or those in this gateway's rack.
+  const std::vector<GatewayInfo>& shown() const { return shown_; }
+  // The one of shown() that clients should use for a partition or a group. Gateways with the same list agree, and a change of the list
+  // moves only the keys of the gateway that came or went. Any gateway can serve any key. One in the rack of `near` is preferred, and then
+  // one on its host.
   const GatewayInfo& Pick(std::string_view name, int32_t partition, const Location& near = {}) const;
+  // A gateway for each of a partition's replicas, in that replica's rack if possible. The first is Pick's. Ids repeat only if there are
+  // fewer gateways than replicas.
+  std::vector<const GatewayInfo*> PickReplicas(std::string_view name, int32_t partition, std::span<const Location> replicas) const;
   // Never decreases, and grows within a refresh interval after Pick has changed.
   int32_t epoch() const { return epoch_; }
 
  private:
   GatewayInfo self_;
   std::vector<GatewayInfo> live_;
+  std::vector<GatewayInfo> shown_;
   int32_t epoch_ = 0;
 };
 

@@ -65,12 +65,12 @@ Task<void> NodePool::Monitor(std::stop_token stop, bool is_primary) {
       feature_level_ = std::max(feature_level_, node.feature_level);
       if (is_primary) LogNodeChange(address, before[address], node);
     }
-    co_await Sleep(loop_, kMonitorInterval, stop);
     // After its first success the client repeats the discovery by itself.
     client::Discovery& discovery = client_->discovery();
     if (is_primary && AnyResponsive() && discovery.refresh_at() == MonotonicTime::max()) {
       client_->Post([&discovery] { (void)discovery.Fetch(std::nullopt, kMonitorInterval); });
     }
+    co_await Sleep(loop_, kMonitorInterval, stop);
   }
 }
 

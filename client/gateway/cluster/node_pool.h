@@ -47,6 +47,10 @@ class NodePool {
 
   // The partition's leader if it is known and responds, else another node, which forwards.
   std::string LeaderOf(std::string_view topic, int32_t partition) const { return client_->view().AddressFor(topic, partition); }
+  // Where to fetch for `caller`: as LeaderOf, but a replica in the gateway's rack if the client has named a rack.
+  std::string ReplicaOf(std::string_view topic, int32_t partition, const Caller& caller) const {
+    return client_->view().ReplicaAddressFor(topic, partition, caller.rack.empty() ? std::string_view() : client_->options().rack);
+  }
   // Learns leaders from responses.
   client::ClusterView& view() { return client_->view(); }
   NodeRacks& racks() { return racks_; }

@@ -35,10 +35,10 @@ class NodeRacks {
     LOG_FIRST_N(WARNING, 1) << "no node is in this gateway's rack; check kafka.rack, also its case: rack=" << Escaped(own_rack_);
   }
 
-  // Of the preferred leader, which an election does not change. Valid until the next Learn.
-  Location Of(const v1::Partition& partition) const {
-    if (partition.replicas().empty()) return {};
-    const auto node = std::ranges::find(nodes_, partition.replicas(0).node_id(), &v1::Node::node_id);
+  // Of one of the partition's replicas. The first is the preferred leader, which an election does not change. Valid until the next Learn.
+  Location Of(const v1::Partition& partition, int replica = 0) const {
+    if (replica >= partition.replicas_size()) return {};
+    const auto node = std::ranges::find(nodes_, partition.replicas(replica).node_id(), &v1::Node::node_id);
     if (node == nodes_.end()) return {};
     std::string_view host = std::string_view(node->client_address()).substr(0, node->client_address().rfind(':'));
     if (host.starts_with('[')) host = host.substr(1, host.size() - 2);

@@ -187,7 +187,7 @@ size_t ReadBytesMax(std::span<const PartitionRead> reads, size_t bytes_max) {
 Task<void> PartitionReader::ReadAvailable(std::span<PartitionRead> reads, size_t bytes_max) {
   std::map<std::string, FetchCall> leaders;
   for (PartitionRead& read : reads) {
-    const std::string address = cluster_.nodes().LeaderOf(read.topic, read.partition);
+    const std::string address = cluster_.nodes().ReplicaOf(read.topic, read.partition, caller_);
     FetchCall& group = leaders[address];
     group.address = address;
     group.reads.push_back(&read);
@@ -203,7 +203,7 @@ Task<void> PartitionReader::ReadAvailable(std::span<PartitionRead> reads, size_t
 // One node waits for all partitions, and forwards each to its leader. That costs calls per partition, which kafka::LongPolls avoids.
 Task<void> PartitionReader::Poll(std::span<PartitionRead> reads, LongPoll poll) {
   if (reads.empty()) co_return;
-  const std::string address = cluster_.nodes().LeaderOf(reads.front().topic, reads.front().partition);
+  const std::string address = cluster_.nodes().ReplicaOf(reads.front().topic, reads.front().partition, caller_);
   std::map<std::string, FetchCall> node;
   FetchCall& group = node[address];
   group.address = address;

@@ -2,6 +2,8 @@
 
 #include <glog/logging.h>
 
+#include <algorithm>
+
 #include "client/gateway/kafka/limits.h"
 
 namespace flotilla::gateway::kafka {
@@ -16,7 +18,14 @@ Context::Context(ListenerState& listener, ConnectionState& connection, const wir
       caller_{.user = connection.principal ? connection.principal->user : std::string(kAnonymousUser),
               .credential_id = connection.principal ? connection.principal->credential_id : std::string(),
               .address = config::ToString(connection.peer),
-              .stop = std::move(stop)} {}
+              .stop = std::move(stop),
+              .rack = settings().own_rack_only ? gateways().self().rack : std::string()} {}
+
+std::vector<const GatewayInfo*> Context::ReplicasOf(const v1::Topic& topic, const v1::Partition& partition) {
+  std::vector<Location> locations;
+  for (int i = 0; i < std::max(topic.replication_factor(), 1); ++i) locations.push_back(cluster().nodes().racks().Of(partition, i));
+  return gateways().PickReplicas(topic.topic().name(), partition.partition(), locations);
+}
 
 wire::ErrorCode Context::AdmitResponseItem(wire::ErrorCode retriable) {
   if (listed_bytes_ >= kListResponseBytesMax) {

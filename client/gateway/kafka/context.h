@@ -10,6 +10,7 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "client/gateway/cluster/cluster.h"
 #include "client/gateway/cluster/live_gateways.h"
@@ -150,6 +151,8 @@ class Context {
   int32_t LeaderOf(std::string_view topic, const v1::Partition& partition) {
     return gateways().Pick(topic, partition.partition(), cluster().nodes().racks().Of(partition)).broker_id;
   }
+  // The gateways that clients see as the partition's replicas, the leader first. Valid until the next co_await.
+  std::vector<const GatewayInfo*> ReplicasOf(const v1::Topic& topic, const v1::Partition& partition);
 
   // Cluster::Call as the client. If the client's user is no longer accepted, the session closes the connection.
   Task<client::Error> Call(const google::protobuf::Message& request, google::protobuf::Message& response) {

@@ -17,6 +17,8 @@ struct Settings {
   bool cluster_uses_tls = false;
   bool listener_uses_tls = false;
   FetchCompression fetch_compression = FetchCompression::kProducer;
+  // Clients see only the gateways in this one's rack, and are taken to be there too.
+  bool own_rack_only = false;
 
   bool auto_create_topics = true;
   int32_t default_partitions = 1;

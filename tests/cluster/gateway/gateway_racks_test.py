@@ -5,8 +5,9 @@ import unittest
 import confluent_kafka
 
 from gateway_scene import GatewayCluster
+from kafka_wire import Api, KafkaConnection, array, int8, int32, int64, string
 from nodes import PATIENCE_S, wait_until
-from scene import main
+from scene import long_scene, main
 from secured import run_cli, said
 
 RACKS = "abc"
@@ -57,6 +58,74 @@ class RacksTest(unittest.TestCase):
 
         self.gateways[0].stop()
         wait_until("the others lead its partitions", lambda: set(leaders()) == {gateway.broker_id for gateway in self.gateways[1:]})
+
+    def fetch_with_rack(self, gateway, rack):
+        """Fetch v11 of orders/0 from its start, which may wait for a minute. Returns the preferred read replica and the records."""
+        partition = int32(0) + int32(-1) + int64(0) + int64(-1) + int32(1 << 20)
+        limits = int32(-1) + int32(60_000) + int32(1) + int32(1 << 20) + int8(0) + int32(0) + int32(-1)
+        with KafkaConnection(gateway.address) as connection:
+            response = connection.call(Api.Fetch, 11, limits + array([string("orders") + array([partition])]) + array([]) + string(rack))
+        response.take(14), response.string(), response.take(8)
+        self.assertEqual(response.int16(), 0)
+        response.take(24), response.array(lambda: response.take(16))
+        return response.int32(), response.byte_string()
+
+    def test_a_consumer_is_redirected_at_once_to_the_listed_gateway_of_its_rack(self):
+        self.flotilla("topic", "create", "orders", "-p", 1, "--set", "leader_racks=a")
+        a, b, c = self.gateways
+        listed = confluent_kafka.Producer({"bootstrap.servers": b.address}).list_topics("orders", timeout=PATIENCE_S)
+        partition = listed.topics["orders"].partitions[0]
+        ids = sorted(gateway.broker_id for gateway in self.gateways)
+        self.assertEqual((partition.leader, partition.replicas[0], sorted(partition.replicas)), (a.broker_id, a.broker_id, ids))
+        self.assertEqual(self.fetch_with_rack(a, "c"), (c.broker_id, b""))
+
+        self.cluster.nodes[0].client.write("orders", bytes(100_000))
+        for gateway, rack in ((c, "c"), (a, "no rack \u00e9"), (a, "")):
+            replica, records = self.fetch_with_rack(gateway, rack)
+            self.assertEqual((replica, len(records) // 1000), (-1, 100))
+        for services, family in ((self.gateways, "flotilla_gateway_rack_bytes_total"), (self.cluster.nodes, "flotilla_rack_bytes_total")):
+            wait_until("all was local", lambda: [count // 10_000 for count in rack_bytes(services, family, "fetch")] == [30, 0])
+
+    def test_gateways_that_have_never_seen_a_topic_read_it_in_their_racks(self):
+        self.flotilla("topic", "create", "orders", "-p", 1, "--set", "leader_racks=c")
+        self.cluster.nodes[2].client.write("orders", bytes(100_000))
+        self.assertEqual(len(self.fetch_with_rack(self.gateways[2], "")[1]) // 1000, 100)
+        self.assertEqual(rack_bytes(self.gateways, "flotilla_gateway_rack_bytes_total", "fetch")[1], 0)
+
+    @long_scene
+    def test_a_consumer_returns_to_its_rack_after_its_gateway_has_restarted(self):
+        self.flotilla("topic", "create", "orders", "-p", 1, "--set", "leader_racks=a")
+        consumer = confluent_kafka.Consumer({"bootstrap.servers": self.gateways[0].address, "group.id": "readers", "client.rack": "b"})
+        self.addCleanup(consumer.close)
+        consumer.assign([confluent_kafka.TopicPartition("orders", 0, 0)])
+
+        def is_read_through(gateway):
+            before = rack_bytes([gateway], "flotilla_gateway_rack_bytes_total", "fetch")[0]
+            offset = self.cluster.nodes[0].client.write("orders", bytes(10_000)).placements[0].base_offset
+            self.assertEqual(consumer.poll(PATIENCE_S).offset(), offset)
+            return rack_bytes([gateway], "flotilla_gateway_rack_bytes_total", "fetch")[0] >= before + 10_000
+
+        wait_until("it reads in its rack", lambda: is_read_through(self.gateways[1]))
+        self.gateways[1].kill()
+        wait_until("it reads at the leader", lambda: is_read_through(self.gateways[0]))
+        self.gateways[1].start()
+        wait_until("it reads in its rack again", lambda: is_read_through(self.gateways[1]))
+
+    def test_with_own_rack_only_a_client_is_sent_only_to_the_gateways_of_its_rack(self):
+        self.flotilla("topic", "create", "orders", "-p", 3)
+        for gateway in self.gateways:
+            gateway.stop()
+            gateway.configure({"kafka": {"own_rack_only": True}})
+            gateway.start()
+        self.cluster.wait_until_gateways_agree()
+        for gateway in self.gateways:
+            listed = confluent_kafka.Producer({"bootstrap.servers": gateway.address}).list_topics("orders", timeout=PATIENCE_S)
+            named = {partition.leader for partition in listed.topics["orders"].partitions.values()}
+            with KafkaConnection(gateway.address) as connection:
+                for response in (connection.call(Api.FindCoordinator, 0, string(f"group{number}")) for number in range(20)):
+                    self.assertEqual(response.int16(), 0)
+                    named.add(response.int32())
+            self.assertEqual((set(listed.brokers), named), ({gateway.broker_id}, {gateway.broker_id}))
 
     def test_a_rack_without_a_node_is_reported(self):
         stray = self.cluster.add_gateway({"kafka": {"rack": "A"}})

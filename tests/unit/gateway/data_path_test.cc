@@ -150,5 +150,20 @@ TEST(LiveGatewaysTest, PickPrefersTheRackAndThenTheHost) {
   EXPECT_EQ(picked({.rack = "east", .host = "b"}), std::set{2});
 }
 
+TEST(LiveGatewaysTest, EachReplicaGetsAGatewayOfItsRackAndIdsRepeatOnlyIfThereAreTooFew) {
+  const std::vector<GatewayInfo> live = {{.broker_id = 1, .rack = "a"}, {.broker_id = 2, .rack = "b"}, {.broker_id = 3, .rack = "c"}};
+  const auto ids = [&live](std::vector<Location> replicas, bool own_rack_only = false) {
+    const LiveGateways gateways(live[0], live, 0, own_rack_only);
+    std::string text;
+    for (const GatewayInfo* gateway : gateways.PickReplicas("logs", 0, replicas)) text += std::to_string(gateway->broker_id);
+    return text;
+  };
+  EXPECT_EQ(ids({{.rack = "c"}, {.rack = "a"}, {.rack = "b"}}), "312");
+  EXPECT_EQ(ids({{.rack = "c"}, {.rack = "d"}, {.rack = "a"}}), "321");
+  EXPECT_EQ(ids({{.rack = "c"}, {.rack = "d"}, {.rack = "b"}}), "312");
+  EXPECT_EQ(ids({{.rack = "a"}, {.rack = "b"}, {.rack = "c"}, {.rack = "b"}, {.rack = "a"}}), "12321");
+  EXPECT_EQ(ids({{.rack = "c"}, {.rack = "a"}, {.rack = "b"}}, /*own_rack_only=*/true), "111");
+}
+
 }  // namespace
 }  // namespace flotilla::gateway::kafka

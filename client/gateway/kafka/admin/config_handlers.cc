@@ -313,7 +313,7 @@ Task<wire::ListConfigResourcesResponse> HandleListConfigResources(Context& conte
     }
   }
   if (lists(kBrokerConfigResource)) {
-    for (const GatewayInfo& gateway : context.gateways().live()) {
+    for (const GatewayInfo& gateway : context.gateways().shown()) {
       response.config_resources.push_back({.resource_name = std::to_string(gateway.broker_id), .resource_type = kBrokerConfigResource});
     }
   }

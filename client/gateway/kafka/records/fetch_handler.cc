@@ -1,5 +1,5 @@
 // Fetch: plan, read, encode. A lagging consumer gets one large read from each leader, and a read-ahead. A consumer that has caught up
-// gets a long poll at each leader.
+// gets a long poll at each leader. A consumer with client.rack is redirected to a gateway there, which reads from followers too (KIP-392).
 #include <algorithm>
 #include <map>
 #include <optional>
@@ -51,6 +51,7 @@ class FetchOperation {
   }
 
   Task<wire::FetchResponse> Run() {
+    if (!request_.rack_id.empty()) co_await FindPreferredReadReplicas();
     co_await TakeReadAhead();
     const FetchConditions conditions{.partitions = reads_.size(),
                                      .lagging_partitions = context_.connection().lagging_partitions,
@@ -79,6 +80,8 @@ class FetchOperation {
     wire::FetchResponsePartition* response = nullptr;
     // Set if the partition has more records than the response holds.
     std::optional<int64_t> next_offset;
+    // The broker id to which the consumer is redirected.
+    std::optional<int32_t> preferred_read_replica;
   };
 
   bool read_committed() const { return request_.isolation_level == wire::kReadCommitted; }
@@ -109,7 +112,31 @@ class FetchOperation {
 
   // ---- Reading
 
-  // A partition with prefetched records is read too, without records. That checks the user's grants and the partition's offsets.
+  // Java ignores a broker that is not among the partition's replicas. Whether that replica is in sync is the other gateway's concern.
+  Task<void> FindPreferredReadReplicas() {
+    Caller& caller = context_.caller();
+    caller.rack = request_.rack_id;
+    if (caller.rack == context_.gateways().self().rack) co_return;
+    if (std::ranges::count(context_.gateways().shown(), caller.rack, &GatewayInfo::rack) == 0) co_return;
+    std::map<std::string_view, TopicPointer> topics;
+    for (size_t i = 0; i < reads_.size(); ++i) {
+      if (!topics.contains(reads_[i].topic)) {
+        v1::TopicRef reference;
+        reference.set_name(std::string(reads_[i].topic));
+        const client::Result<TopicPointer> found = co_await context_.metadata().FindSettings(caller, reference);
+        topics[reads_[i].topic] = found.ok() ? *found : nullptr;  // the read reports the error
+      }
+      const TopicPointer& topic = topics.at(reads_[i].topic);
+      if (topic == nullptr || reads_[i].partition < 0 || reads_[i].partition >= topic->partitions_size()) continue;
+      const std::vector<const GatewayInfo*> replicas = context_.ReplicasOf(topic->topic(), topic->partitions(reads_[i].partition));
+      const auto near = std::ranges::find(replicas, caller.rack, &GatewayInfo::rack);
+      if (near != replicas.end()) partitions_[i].preferred_read_replica = (*near)->broker_id;
+      redirects_ |= near != replicas.end();
+    }
+  }
+
+  // A partition that is redirected or has prefetched records is read too, without records. That checks the user's grants and the
+  // partition's offsets.
   Task<void> Read() {
     const bool kafka_batches = plan_.whole_batches && StoredCompressionMax(context_) != kafka_batch::Compression::kNone;
     const ReadOptions options{.read_committed = read_committed(), .kafka_batches = kafka_batches};
@@ -120,10 +147,10 @@ class FetchOperation {
     const MonotonicTime wait_end = context_.loop().Now() + plan_.poll.wait;
     for (size_t i = 0; i < reads_.size(); ++i) {
       reads_[i].bytes_max = plan_.PartitionBytesMax(partitions_[i].request->partition_max_bytes);
-      reads_[i].offsets_only = prefetched_.contains(i);
+      reads_[i].offsets_only = prefetched_.contains(i) || partitions_[i].preferred_read_replica.has_value();
     }
     LongPoll poll = plan_.poll;
-    const bool must_not_wait = has_invalid_partition_ || !prefetched_.empty();
+    const bool must_not_wait = has_invalid_partition_ || redirects_ || !prefetched_.empty();
     if (plan_.reads_first || must_not_wait) {
       polls.Cancel();
       const size_t prefetched_bytes = PrefetchedBytes();
@@ -179,6 +206,9 @@ class FetchOperation {
       if (!read.result.error.ok()) {
         partitions_[i].response->error_code = ToKafkaError(read.result.error, ErrorScope::kFetch);
         LogStoreFailure(read);
+      } else if (const std::optional<int32_t> broker_id = partitions_[i].preferred_read_replica) {
+        partitions_[i].response->preferred_read_replica = *broker_id;
+        FillOffsets(read, *partitions_[i].response);
       } else if (read.offsets_only) {
         const wire::FetchedRecords& transcoded = prefetched_.at(i).transcoded;
         context_.connection().read_ahead.CountUsed(transcoded.records.size());
@@ -193,14 +223,18 @@ class FetchOperation {
     context_.connection().lagging_partitions = lagging_partitions_;
   }
 
+  static void FillOffsets(const PartitionRead& read, wire::FetchResponsePartition& response) {
+    response.high_watermark = read.result.high_watermark;
+    response.last_stable_offset = read.last_stable_offset;
+    response.log_start_offset = read.result.log_start_offset;
+  }
+
   void FillResponse(const PartitionRead& read, const wire::FetchedRecords& transcoded, Partition& partition) {
     if (WasRecoveredSince(partition.request->current_leader_epoch, transcoded.term)) {
       partition.response->error_code = wire::ErrorCode::kFencedLeaderEpoch;
       return;
     }
-    partition.response->high_watermark = read.result.high_watermark;
-    partition.response->last_stable_offset = read.last_stable_offset;
-    partition.response->log_start_offset = read.result.log_start_offset;
+    FillOffsets(read, *partition.response);
     partition.response->records = transcoded.records;
     response_bytes_ += transcoded.records.size();
     if (transcoded.next_offset >= read.end_offset(read_committed())) return;
@@ -312,6 +346,7 @@ class FetchOperation {
   std::map<size_t, PrefetchedRecords> prefetched_;  // by index in `reads_`
   bool sequential_ = false;
   bool has_invalid_partition_ = false;
+  bool redirects_ = false;
   FetchPlan plan_;
   size_t response_bytes_ = 0;
   size_t lagging_partitions_ = 0;

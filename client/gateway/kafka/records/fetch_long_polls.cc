@@ -99,7 +99,7 @@ LongPolls::Leaders LongPolls::TakeCalls(std::span<PartitionRead> reads, const Re
     const Offsets& known = offsets_.find(PartitionOf(read))->second;
     read.result = {.next_offset = read.offset, .log_start_offset = known.log_start, .high_watermark = known.high_watermark};
     read.last_stable_offset = known.last_stable;
-    leaders[cluster_.nodes().LeaderOf(read.topic, read.partition)].reads.push_back(&read);
+    leaders[cluster_.nodes().ReplicaOf(read.topic, read.partition, caller)].reads.push_back(&read);
   }
   for (auto& [address, leader] : leaders) {
     std::ranges::sort(leader.reads, {}, [](const PartitionRead* read) { return PartitionOf(*read); });

@@ -40,24 +40,29 @@ int32_t CountInSyncReplicas(Context& context, const v1::Topic& topic, const v1::
   return std::min(live, context.metadata().lagging_replicas().InSyncCount(topic.topic().topic_id(), partition.partition()).value_or(live));
 }
 
-// The leader's broker id is repeated for each replica. Tools compare the lengths of the lists with the replication factor and with
-// min.insync.replicas, and every id must be a listed broker. Other gateways' ids would be too few, and would mislead rack-aware assignors.
+// Each replica is shown as a gateway, also if ids must repeat: tools compare the lengths of the lists with the replication factor and with
+// min.insync.replicas, and every id must be a listed broker.
 //
 // During an election the gateway stays the leader: the nodes hold a request until the election ends, whereas LEADER_NOT_AVAILABLE uses up
 // a client's retries. An offline partition does get that error, so that clients avoid it and it delays no other partition.
 wire::MetadataResponsePartition DescribeKafkaPartition(Context& context, const v1::Topic& topic, const v1::Partition& partition) {
   const std::string& name = topic.topic().name();
-  const int32_t broker_id = context.LeaderOf(name, partition);
-  const int32_t replicas = std::max(topic.replication_factor(), 1);
+  const std::vector<const GatewayInfo*> replicas = context.ReplicasOf(topic, partition);
   wire::MetadataResponsePartition result{.partition_index = partition.partition(),
-                                         .leader_id = broker_id,
+                                         .leader_id = replicas.front()->broker_id,
                                          .leader_epoch = wire::ToLeaderEpoch(partition.leader_epoch() + context.gateways().epoch())};
-  result.replica_nodes.assign(static_cast<size_t>(replicas), broker_id);
+  for (const GatewayInfo* gateway : replicas) result.replica_nodes.push_back(gateway->broker_id);
   if (context.metadata().IsOffline(name, partition.partition())) {
     result.error_code = wire::ErrorCode::kLeaderNotAvailable;
     result.leader_id = -1;
   } else {
-    result.isr_nodes.assign(static_cast<size_t>(std::clamp(CountInSyncReplicas(context, topic, partition), 1, replicas)), broker_id);
+    // The leader is always listed, and the gateway of an unreachable replica is dropped first.
+    for (int i = 0; i < std::ssize(replicas); ++i) {
+      const bool is_down = i > 0 && i < partition.replicas_size() && partition.replicas(i).state() == v1::REPLICA_STATE_UNREACHABLE;
+      if (!is_down) result.isr_nodes.push_back(result.replica_nodes[static_cast<size_t>(i)]);
+    }
+    const auto in_sync = static_cast<size_t>(std::max(CountInSyncReplicas(context, topic, partition), 1));
+    result.isr_nodes.resize(std::min(result.isr_nodes.size(), in_sync));
   }
   return result;
 }
@@ -86,7 +91,7 @@ class MetadataOperation {
     }
     // There is no suspension until the topics are added, so every leader is among the brokers.
     const LiveGateways& gateways = context_.gateways();
-    for (const GatewayInfo& gateway : gateways.live()) {
+    for (const GatewayInfo& gateway : gateways.shown()) {
       response_.brokers.push_back(
           {.node_id = gateway.broker_id, .host = gateway.address.host, .port = gateway.address.port, .rack = RackOf(gateway)});
     }
@@ -251,6 +256,8 @@ class MetadataOperation {
   std::vector<const v1::TopicRef*> missing_;  // to be created
 };
 
+// The coordinator must be a listed broker, so with kafka.own_rack_only each rack has its own. Java's admin client and franz-go never
+// connect to another, and librdkafka asks it for metadata, and then reads in that gateway's rack.
 wire::FindCoordinatorResponseCoordinator LocateCoordinator(Context& context, int8_t key_type, const std::string& key) {
   wire::FindCoordinatorResponseCoordinator result{.key = key, .node_id = -1, .port = -1};
   if (key_type == kGroupKeyType || key_type == kTransactionKeyType) {
@@ -328,7 +335,7 @@ Task<wire::DescribeClusterResponse> HandleDescribeCluster(Context& context, cons
   if (request.include_cluster_authorized_operations) co_await FillClusterOperations(context, response.cluster_authorized_operations);
   response.cluster_id = ToKafkaClusterId(context.cluster().id());
   response.controller_id = context.gateways().self().broker_id;
-  for (const GatewayInfo& gateway : context.gateways().live()) {
+  for (const GatewayInfo& gateway : context.gateways().shown()) {
     response.brokers.push_back(
         {.broker_id = gateway.broker_id, .host = gateway.address.host, .port = gateway.address.port, .rack = RackOf(gateway)});
   }
