@@ -49,6 +49,7 @@ def connect(
     token_file: str | os.PathLike[str] | None = None,
     token_callback: Callable[[], str] | None = None,
     timeout: float = 30.0,
+    rack: str | None = None,
 ) -> Client:
     """A client of the cluster that has brokers at these addresses. One of them has to be up; the others are discovered.
 
@@ -60,12 +61,14 @@ def connect(
     token_file      a file with an identity provider's JWT; read for each login and renewal. Empty: none
     token_callback  returns such a JWT; called for each login and renewal, on a thread of the client
     timeout         seconds for which a call is retried before it fails
+    rack            our rack, as in node.rack: consumers and readers fetch from a node in it. Default: FLOTILLA_RACK. Empty: none
 
     Give at most one of api_key, token_file and token_callback. Each needs `ca`. The default is the variable FLOTILLA_API_KEY, or else
     FLOTILLA_TOKEN_FILE.
     """
     cooperate_with_gevent()
     identity = identity_of(api_key, token_file, token_callback, encrypted=ca is not None, has_certificate=cert is not None)
+    identity.set_rack(os.environ.get("FLOTILLA_RACK", "").strip() if rack is None else rack)
     return Client(Transport(_addresses(addresses), _credentials(ca, cert, key), tls_name, identity, timeout))
 
 

@@ -2,6 +2,7 @@
 
 A consumer uses Poll, the only call for which the coordinator counts lost deliveries. Poll neither names partitions nor
 commits single offsets, so a consumer becomes a self-fetching member as soon as the program needs one of these.
+The records of Poll pass through the coordinator, so a consumer with a rack is self-fetching too, unless it is transactional.
 """
 
 from __future__ import annotations
@@ -62,12 +63,13 @@ class Consumer(RecordSource):
         self.group = group
         self._transport = transport
         self._fields = dict(group=group, topics=topics, instance=instance, start=start_position(start), session_ms=int(session * 1000))
+        self._fields["rack"] = transport.identity.rack
         if transactional:
             self._fields["transactional"] = True
         self._handling_max = handling_max
         self._auto_commit = auto_commit
         self._callbacks = callbacks
-        self._self_fetching = not auto_commit or any(callbacks)
+        self._self_fetching = not auto_commit or any(callbacks) or (bool(transport.identity.rack) and not transactional)
         self._ever_joined = False
         super().__init__(f"a member of group {group}", max_records or 100)  # 0 is the broker's default
         in_process.add(self)

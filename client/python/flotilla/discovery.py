@@ -5,12 +5,15 @@ that answers is used: each address of a DNS name, and the nodes that the cluster
 
 A node at which calls wait is probed with GetServerInfo. It has failed if it is silent or isolated while another node, the
 witness, answers. So a paused client, or one whose own network is down, suspects no node.
+
+A client with a rack reads over a second connection, to a node in that rack. Without such a node it reads where its other calls go.
 """
 
 from __future__ import annotations
 
 import contextlib
 import queue
+import random
 import socket
 import time
 from typing import Any, Callable, Iterator
@@ -19,6 +22,7 @@ import grpc
 
 from flotilla.errors import Error, Retry, error_of_call
 from flotilla.identity import Identity, Metadata, bearer
+from flotilla.process import log
 from flotilla.v1 import cluster_pb2, cluster_pb2_grpc, security_pb2, security_pb2_grpc
 
 PROBE_S = 2.0
@@ -26,6 +30,7 @@ PROBE_EVERY_S = 0.4
 SUSPECT_AFTER_S = 0.3
 SILENCE_S = 1.0
 REFRESH_EVERY_S = 60.0
+RACK_SEARCH_EVERY_S = 5.0
 # A node that answers with transient errors for this long may be cut off from the others. An election takes less.
 ERRORS_S = 3.0
 
@@ -125,6 +130,9 @@ class Discovery:
         self._refresh_at = self._probe_at = 0.0
         self.reads_unreplicated = False  # then an isolated node is not left: it may have the only replica
         self.idle: dict[str, Connection] = {}  # kept for the next probe, so that a slow node causes no reconnects
+        self.in_rack: Connection | None = None  # for reads; guarded by the transport's lock
+        self._rack_addresses: list[str] = []
+        self._warned_of_rack = False
 
     def connect(self, timeout: float) -> Connection:
         begin = time.monotonic()
@@ -140,13 +148,14 @@ class Discovery:
 
     def succeeded(self, connection: Connection) -> None:
         """A call was answered. Now and then this refreshes the list of nodes."""
-        self._failed, self._failing_since = 0, None
+        if connection is not self.in_rack:  # its answers say nothing about the bootstrap addresses
+            self._failed, self._failing_since = 0, None
         self._down.discard(connection.address)
         if time.monotonic() < self._refresh_at:
             return
         self._refresh_at = time.monotonic() + REFRESH_EVERY_S
         try:
-            self._learn(connection.cluster.GetMetadata(_NODES, timeout=PROBE_S / 2, metadata=self._identity.current))
+            self.learn(connection.cluster.GetMetadata(_NODES, timeout=PROBE_S / 2, metadata=self._identity.current))
         except ValueError:
             pass  # the channel was closed meanwhile
         except grpc.RpcError as failure:
@@ -185,9 +194,22 @@ class Discovery:
         self._down.add(connection.address)
         return witness
 
-    def _learn(self, answer: cluster_pb2.GetMetadataResponse) -> None:
+    def find_in_rack(self) -> Connection | None:
+        """A live node in the client's rack. The order is random, so that clients spread over the nodes."""
+        addresses = random.sample(self._rack_addresses, len(self._rack_addresses))
+        for address in sorted(addresses, key=lambda address: address in self._down):
+            if found := self._first_to_answer({address: False}, PROBE_S, True):
+                return found
+        return None
+
+    def learn(self, answer: cluster_pb2.GetMetadataResponse) -> None:
         self._cluster_id = answer.cluster_id
         self._advertised = [node.client_address for node in answer.nodes if node.client_address]
+        rack = self._identity.rack
+        self._rack_addresses = [node.client_address for node in answer.nodes if node.client_address and node.rack == rack]
+        if rack and answer.nodes and not self._rack_addresses and not self._warned_of_rack:
+            self._warned_of_rack = True
+            log.warning("no node is in rack %s, so reads go to any node; compare it with node.rack, also its case", rack)
 
     def _known_but(self, excluded: list[str]) -> dict[str, bool]:
         """Whether each address is trusted. One that is not has to answer with the id of our cluster."""

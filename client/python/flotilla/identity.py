@@ -1,4 +1,4 @@
-"""The bearer of each call: an API key, or a token that Login exchanges for an identity provider's JWT."""
+"""The metadata of each call: the client's rack, and an API key or a token that Login exchanges for an identity provider's JWT."""
 
 from __future__ import annotations
 
@@ -35,6 +35,15 @@ class Identity:
         self.current = bearer(secret)
         #: The JWT of the last login attempt.
         self.jwt = ""
+        self.rack = ""
+        self._rack_header: Metadata = []
+
+    def set_rack(self, rack: str) -> None:
+        """Once, before start(). Empty: none."""
+        if not re.fullmatch(r"[A-Za-z0-9._-]{0,249}", rack):
+            raise ValueError(f"{rack!r} is not a valid rack (rack or FLOTILLA_RACK); use at most 249 letters, digits, '.', '_', '-'")
+        self.rack, self._rack_header = rack, [("flotilla-rack", rack)] if rack else []
+        self.current += self._rack_header
 
     def start(self, login: Login) -> None:
         """Also in the child of a fork. `login` is a bound method that makes one attempt."""
@@ -119,7 +128,7 @@ class ProviderIdentity(Identity):
             error = failure if isinstance(failure, Error) else Error("INTERNAL", f"a bug of the client: {failure!r}")
             return self._note_failure(_with_retry(error, error.retry))  # the copy has no traceback, which refers to the client
         with self._changed:
-            self._token, self.current = response.token, bearer(response.token)
+            self._token, self.current = response.token, bearer(response.token) + self._rack_header
             self._expires_at = sent_at + response.lifetime_ms / 1000
             self._end_attempt(None, sent_at + response.lifetime_ms / 2000)
 

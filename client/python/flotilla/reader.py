@@ -35,8 +35,9 @@ class _Subscription:
         self._events: queue.Queue[consume_pb2.SubscribeResponse | Error] = queue.Queue(READ_AHEAD)
         self._closed = False
         self._metadata = transport.identity.metadata(WAIT_S)
+        in_rack = transport.rack_connection() is not None
         with in_flight:
-            self._connection = transport.acquire(WAIT_S)
+            self._connection = transport.acquire(WAIT_S, read=in_rack)
             stub = consume_pb2_grpc.ConsumeServiceStub(self._connection.channel)  # type: ignore[no-untyped-call]
             try:
                 self._call = stub.Subscribe(request, metadata=self._metadata)
@@ -58,6 +59,10 @@ class _Subscription:
             with in_flight:
                 self._transport.discovery.succeeded(self._connection)
         return event
+
+    def should_move(self) -> bool:
+        """Whether a node in the client's rack has been found since the stream was opened."""
+        return self._transport.rack_connection() not in (None, self._connection)
 
     def close(self, error: Error | None) -> None:
         self._closed = True
@@ -197,6 +202,8 @@ class Reader(RecordSource):
         self._processed.clear()
         if self._buffer:
             return
+        if self._subscription is not None and self._subscription.should_move():
+            self._unsubscribe()
         if self._subscription is None and not self._subscribe():
             return time.sleep(wait)
         assert self._subscription is not None

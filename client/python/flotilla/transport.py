@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import math
 import threading
 import time
 import uuid
@@ -13,7 +14,7 @@ import grpc
 from google.protobuf.message import Message
 
 from flotilla.backoff import ATTEMPT_S, Backoff
-from flotilla.discovery import PROBE_EVERY_S, Connection, Discovery
+from flotilla.discovery import PROBE_EVERY_S, PROBE_S, RACK_SEARCH_EVERY_S, Connection, Discovery
 from flotilla.errors import Error, Retry, raise_first_error
 from flotilla.identity import Identity, Metadata
 from flotilla.process import in_flight, in_process, inherited
@@ -39,6 +40,7 @@ RECEIVE_BYTES_MAX = 40 << 20  # the largest record a topic can allow, and its fr
 PING_TIMEOUT_MS = 120_000
 STREAM_PING_TIMEOUT_MS = 4_000
 
+_FETCH = "/flotilla.v1.ConsumeService/Fetch"
 _OPTIONS = [
     ("grpc.keepalive_time_ms", 10_000),  # brokers allow no more pings than this
     ("grpc.http2.max_pings_without_data", 0),
@@ -88,25 +90,38 @@ class Transport:
         self.identity.close()
         with self._lock:
             self._closed = True
-            connections = [self._current, self._for_streams, *self.discovery.idle.values()]
+            connections = [self._current, self._for_streams, self.discovery.in_rack, *self.discovery.idle.values()]
         for connection in filter(None, connections):
             connection.close()
 
     def after_fork(self) -> None:
         self._lock = threading.RLock()  # signal handlers may re-enter
         self._connecting = threading.RLock()
-        inherited.extend(filter(None, [self._current, self._for_streams, *self.discovery.idle.values()]))
+        inherited.extend(filter(None, [self._current, self._for_streams, self.discovery.in_rack, *self.discovery.idle.values()]))
         self.discovery.idle.clear()
-        self._current = self._for_streams = None
+        self._current = self._for_streams = self.discovery.in_rack = None
+        self._rack_search_at = 0.0
+        self._rack_searched = threading.Event()
         self.identity.start(self._login)
 
-    def acquire(self, timeout: float) -> Connection:
-        """The connection in use, until release()."""
+    def rack_connection(self) -> Connection | None:
+        """To a node in the client's rack. While there is none, a thread searches now and then. Waits only for the first search."""
+        if self.identity.rack and self.discovery.in_rack is None:
+            with self._lock, contextlib.suppress(RuntimeError):  # no thread starts while Python ends
+                if self.discovery.in_rack is None and time.monotonic() >= self._rack_search_at:
+                    self._rack_search_at = math.inf
+                    threading.Thread(target=self._search_rack, name="flotilla rack search", daemon=True).start()
+            self._rack_searched.wait(PROBE_S)
+            self._rack_searched.set()
+        return self.discovery.in_rack
+
+    def acquire(self, timeout: float, *, read: bool = False) -> Connection:
+        """The connection in use, until release(). For a `read`, the one to the client's rack is preferred."""
         while True:
             with self._lock:
                 if self._closed:
                     raise Error("CLOSED", "the client is closed")
-                if (connection := self._current) is not None:
+                if (connection := (self.discovery.in_rack if read else None) or self._current) is not None:
                     connection.calls += 1
                     if not connection.watched:
                         connection.watched = True
@@ -124,16 +139,19 @@ class Transport:
             transient = error is not None and error.retry is not Retry.NEVER
             if error and transient and connection is self._current and self.discovery.failed(connection, error):
                 self._current = None
-            unused = not connection.calls and connection not in (self._current, self._for_streams)
+            if transient and connection is self.discovery.in_rack:
+                self.discovery.in_rack = None
+            unused = not connection.calls and connection not in (self._current, self._for_streams, self.discovery.in_rack)
         if unused:
             connection.close()
 
     def call(self, method: tuple[str, Any, Any], request: Any, timeout: float, *, idempotent: bool = True) -> Any:
         """One attempt of a unary call."""
+        read = method[0] == _FETCH and self.rack_connection() is not None
         deadline = time.monotonic() + timeout
         metadata = self.identity.metadata(timeout)
         timeout = max(0.01, deadline - time.monotonic())
-        with self._attempt(timeout, metadata, Retry.SAFE) as connection:
+        with self._attempt(timeout, metadata, Retry.SAFE, read=read) as connection:
             channel = connection.channel if idempotent else connection.spare
             answer = channel.unary_unary(*method)(request, timeout=timeout, metadata=metadata)
             connection.served()
@@ -141,10 +159,10 @@ class Transport:
             return answer
 
     @contextlib.contextmanager
-    def _attempt(self, timeout: float, metadata: Metadata | None, retry: Retry) -> Iterator[Connection]:
+    def _attempt(self, timeout: float, metadata: Metadata | None, retry: Retry, *, read: bool = False) -> Iterator[Connection]:
         """The connection for a call. Converts gRPC's errors; `retry` is the advice if the token in `metadata` is rejected."""
         with in_flight:
-            connection, error = self.acquire(timeout), None
+            connection, error = self.acquire(timeout, read=read), None
             try:
                 yield connection
             except (grpc.RpcError, ValueError) as failure:
@@ -225,6 +243,17 @@ class Transport:
         with self._attempt(ATTEMPT_S, None, Retry.SAFE) as connection:
             return connection.login(request, ATTEMPT_S)
 
+    def _search_rack(self) -> None:
+        found = None
+        with contextlib.suppress(Error, ValueError):  # then the nodes that are known have to do
+            self.discovery.learn(self.cluster.GetMetadata(cluster_pb2.GetMetadataRequest(nodes_only=True), timeout=PROBE_S))
+        with in_flight, contextlib.suppress(ValueError, RuntimeError):  # the channel was closed, or Python ends
+            found = self.discovery.find_in_rack()
+        with self._lock:
+            self.discovery.in_rack = None if self._closed else found
+            self._rack_search_at = time.monotonic() + RACK_SEARCH_EVERY_S
+        self._rack_searched.set()
+
     def _watch(self, connection: Connection) -> None:
         """While calls wait at a node. If it fails, they are cancelled, and their retries go to the witness."""
         witness = None
@@ -240,6 +269,8 @@ class Transport:
             connection.failed = True
             if self._current is None or self._current.address == connection.address:
                 self._current = witness
+            if self.discovery.in_rack is not None and self.discovery.in_rack.address == connection.address:
+                self.discovery.in_rack = None
         connection.channel.close()
 
     def _stream_ended(self, connection: Connection) -> None:
