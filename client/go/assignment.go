@@ -149,6 +149,7 @@ func (m *member) joinRequest(held []*flotillav1.HeldPartition, wait time.Duratio
 		Start:     m.options.Start.position,
 		MaxWaitMs: milliseconds(wait),
 		Held:      held,
+		Rack:      string(m.client.nodes.rack),
 	}
 }
 

@@ -61,6 +61,8 @@ type Options struct {
 	Patience time.Duration
 	// DialOptions are handed to gRPC for the connection to each node, for tracing and metrics.
 	DialOptions []grpc.DialOption
+	// Rack is this client's rack, as in node.rack. Consumers and readers fetch from a node in it. Default: FLOTILLA_RACK.
+	Rack string
 }
 
 // Client is connected to a cluster. Any number of goroutines may use it.
@@ -107,8 +109,13 @@ func Connect(addresses string, options *Options) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	nodes, err := newNodePool(bootstrap, identity, append([]grpc.DialOption{
+	rack, err := options.rack()
+	if err != nil {
+		return nil, err
+	}
+	nodes, err := newNodePool(bootstrap, identity, rack, append([]grpc.DialOption{
 		grpc.WithTransportCredentials(security),
+		rack.dialOption(),
 		grpc.WithNoProxy(),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: pingAfter, Timeout: pingTimeout, PermitWithoutStream: true}),
 		grpc.WithConnectParams(grpc.ConnectParams{

@@ -78,7 +78,7 @@ func (p *nodePool) detectFailures(n *node) {
 	defer n.spare.Close()
 	for sleep(p.ctx, probeInterval) && n.conn.GetState() != connectivity.Shutdown {
 		p.mu.Lock()
-		waiting, mayBeBack := p.isAwaited(n), n.avoided() && time.Now().After(n.avoidUntil)
+		waiting, mayBeBack := p.isAwaited(n), (n.avoided() || (n.isolated && p.rack != "")) && time.Now().After(n.avoidUntil)
 		p.mu.Unlock()
 		if waiting && p.hasFailed(n) {
 			p.leave(n)

@@ -3,6 +3,7 @@ package flotilla
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"maps"
 	"net"
 	"net/netip"
@@ -21,6 +22,8 @@ const (
 	refreshInterval    = 30 * time.Second
 	refreshIntervalMin = time.Second
 	refreshTimeout     = 3 * time.Second
+	// A client with a rack refreshes more often: the node in its rack may come back at another address.
+	refreshIntervalWithRack = 10 * time.Second
 	// A discovered node that did not answer with our cluster id is asked again after this long.
 	recheckInterval = 5 * time.Second
 )
@@ -40,6 +43,10 @@ func (p *nodePool) startDiscovery() {
 
 // refresh returns false to be retried soon.
 func (p *nodePool) keepRefreshing(refresh func(context.Context) bool) {
+	interval := refreshInterval
+	if p.rack != "" {
+		interval = refreshIntervalWithRack
+	}
 	for {
 		p.mu.Lock()
 		failed := p.failed.next()
@@ -53,7 +60,7 @@ func (p *nodePool) keepRefreshing(refresh func(context.Context) bool) {
 		if done {
 			select {
 			case <-failed:
-			case <-time.After(refreshInterval):
+			case <-time.After(interval):
 			case <-p.ctx.Done():
 				return
 			}
@@ -62,7 +69,7 @@ func (p *nodePool) keepRefreshing(refresh func(context.Context) bool) {
 }
 
 func (p *nodePool) refreshMetadata(ctx context.Context) bool {
-	token, n, failure := p.prepare(ctx)
+	token, n, failure := p.prepare(ctx, "")
 	if failure != nil {
 		return !failure.transient()
 	}
@@ -73,11 +80,18 @@ func (p *nodePool) refreshMetadata(ctx context.Context) bool {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.clusterID, p.discovered = cluster.ClusterId, nil
+	p.clusterID, p.discovered, p.inRack = cluster.ClusterId, nil, nil
 	for _, advertised := range cluster.Nodes {
 		if address, err := parseAddress(advertised.ClientAddress); err == nil {
 			p.discovered = append(p.discovered, address)
+			if p.rack != "" && advertised.Rack == string(p.rack) {
+				p.inRack = append(p.inRack, address)
+			}
 		}
+	}
+	if p.rack != "" && len(p.discovered) > 0 && len(p.inRack) == 0 && !p.rackUnknown {
+		p.rackUnknown = true
+		slog.Warn("flotilla: no node is in rack " + string(p.rack) + ", so reads go to any node; compare it with node.rack, also its case")
 	}
 	p.reconcile()
 	return true

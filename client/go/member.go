@@ -23,6 +23,8 @@ const (
 //
 //   - By Poll, in this file. The coordinator fetches, and counts lost deliveries, but does not name partitions.
 //   - Self-fetching, in assignment.go: JoinGroup, Fetch and CommitOffsets. A member that has switched never goes back.
+//
+// The records of Poll pass through the coordinator, so a member with a rack is self-fetching, unless it is transactional.
 type member struct {
 	client       *Client
 	poller       *poller
@@ -76,7 +78,7 @@ type session struct {
 }
 
 func newMember(client *Client, group string, topics []string, options ConsumerOptions) *member {
-	m := &member{client: client, group: group, topics: topics, selfFetching: options.needsAssignment(),
+	m := &member{client: client, group: group, topics: topics, selfFetching: options.needsAssignment() || client.nodes.rack != "",
 		pollRecords: firstPollRecords, fixedBatches: options.MaxRecords != 0}
 	options.MaxRecords = cmp.Or(options.MaxRecords, defaultMaxRecords)
 	options.Session = cmp.Or(options.Session, defaultSession)
@@ -225,6 +227,7 @@ func (m *member) pollRequest(wait time.Duration) *flotillav1.PollRequest {
 		SessionMs:       *milliseconds(m.options.Session),
 		ReceiveBytesMax: m.receiveBytes,
 		Transactional:   m.transactional,
+		Rack:            string(m.client.nodes.rack),
 	}
 }
 

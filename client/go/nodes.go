@@ -2,6 +2,7 @@ package flotilla
 
 import (
 	"context"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -51,6 +52,8 @@ type node struct {
 type nodePool struct {
 	bootstrap   []string
 	identity    *identity
+	rack        rack
+	rackFirst   int // random, so that clients spread over the nodes of a rack
 	dialOptions []grpc.DialOption
 	ctx         context.Context // ends with close
 	stop        context.CancelFunc
@@ -69,10 +72,14 @@ type nodePool struct {
 	turn       int
 	changed    signal // the state of a node
 	failed     signal // a call or a connection
+
+	inRack        []string // the discovered addresses in the client's rack
+	rackUnknown   bool     // the metadata has had no such address, at least once
+	rackWaitUntil time.Time
 }
 
-func newNodePool(bootstrap []string, identity *identity, dialOptions []grpc.DialOption) (*nodePool, error) {
-	p := &nodePool{bootstrap: bootstrap, identity: identity, dialOptions: dialOptions,
+func newNodePool(bootstrap []string, identity *identity, rack rack, dialOptions []grpc.DialOption) (*nodePool, error) {
+	p := &nodePool{bootstrap: bootstrap, identity: identity, rack: rack, rackFirst: rand.IntN(1 << 30), dialOptions: dialOptions,
 		nodes: map[string]*node{}, resolved: map[string][]string{}}
 	p.ctx, p.stop = context.WithCancel(context.Background())
 	p.mu.Lock()

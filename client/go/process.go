@@ -31,7 +31,7 @@ type ProcessOptions struct {
 func (c *Client) Process(ctx context.Context, options ProcessOptions, body func(context.Context, []Record, *Transaction) error) error {
 	consumer := c.Consumer(options.Group, options.Topics, &ConsumerOptions{Start: options.Start, MaxRecords: options.MaxRecords,
 		Session: options.Session, HandlingMax: options.HandlingMax, Instance: options.Instance, OnNotice: options.OnNotice})
-	consumer.member.transactional = true
+	consumer.member.transactional, consumer.member.selfFetching = true, false // a transaction commits the token of a Poll
 	uncancelled := context.WithoutCancel(ctx)
 	return handleAndClose(consumer, consumer.Batches(ctx), func(batch []Record) error {
 		return consumer.transact(uncancelled, func(t *Transaction) error { return body(uncancelled, batch, t) })

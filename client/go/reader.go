@@ -8,6 +8,7 @@ import (
 	"iter"
 	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"flotilla.internal/flotilla/flotillav1"
@@ -142,7 +143,8 @@ type subscription struct {
 
 	events      chan subscribeEvent // nil: no stream is open
 	closeStream context.CancelFunc
-	started     bool // the stream has had an event
+	started     bool                  // the stream has had an event
+	node        *atomic.Pointer[node] // of the stream
 }
 
 type cursor struct {
@@ -237,6 +239,11 @@ func (s *subscription) receive(ctx context.Context, wait time.Duration) error {
 		if s.options.UntilEnd && s.atEnd() {
 			return errAtEnd
 		}
+		if s.events != nil && s.started {
+			if n := s.client.nodes.pickInRack(ctx); n != nil && n != s.node.Load() {
+				_ = s.release() // never fails; the next stream goes to that node
+			}
+		}
 		if s.events == nil {
 			s.openStream(ctx)
 		}
@@ -310,9 +317,10 @@ func (s *subscription) openStream(ctx context.Context) {
 		return
 	}
 	ctx, s.closeStream = context.WithCancel(context.WithoutCancel(ctx))
-	s.events, s.started = make(chan subscribeEvent), false
+	s.events, s.started, s.node = make(chan subscribeEvent), false, new(atomic.Pointer[node])
+	policy := callPolicy{picked: s.node.Store}
 	go func(events chan<- subscribeEvent) {
-		stream, err := s.client.consume.Subscribe(ctx, request)
+		stream, err := s.client.consume.Subscribe(ctx, request, policy)
 		forward(ctx, stream, err, events)
 	}(s.events)
 }

@@ -124,7 +124,7 @@ func (c channel) Invoke(ctx context.Context, method string, request, response an
 }
 
 func (c channel) attempt(ctx context.Context, method string, request, response any, repeatable bool, options []grpc.CallOption) *Error {
-	token, n, failure := c.nodes.prepare(ctx)
+	token, n, failure := c.nodes.prepare(ctx, method)
 	if failure != nil {
 		return failure
 	}
@@ -150,10 +150,15 @@ func (c channel) attempt(ctx context.Context, method string, request, response a
 }
 
 // The bearer and the node of an attempt.
-func (p *nodePool) prepare(ctx context.Context) (bearer, *node, *Error) {
+func (p *nodePool) prepare(ctx context.Context, method string) (bearer, *node, *Error) {
 	token, failure := p.bearer(ctx)
 	if failure != nil {
 		return "", nil, failure
+	}
+	if method == flotillav1.ConsumeService_Fetch_FullMethodName || method == flotillav1.ConsumeService_Subscribe_FullMethodName {
+		if n := p.pickInRack(ctx); n != nil {
+			return token, n, nil
+		}
 	}
 	n, failure := p.pick(ctx)
 	return token, n, failure
@@ -238,7 +243,7 @@ func sleep(ctx context.Context, pause time.Duration) bool { return waitFor(ctx, 
 // NewStream opens a stream on one node. It is not reopened when it breaks.
 func (c channel) NewStream(ctx context.Context, description *grpc.StreamDesc, method string,
 	options ...grpc.CallOption) (grpc.ClientStream, error) {
-	token, n, failure := c.nodes.prepare(ctx)
+	token, n, failure := c.nodes.prepare(ctx, method)
 	if failure != nil {
 		if ctx.Err() != nil {
 			return nil, gaveUp(ctx, failure)
