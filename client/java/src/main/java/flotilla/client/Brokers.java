@@ -1,5 +1,6 @@
 package flotilla.client;
 
+import flotilla.v1.ConsumeServiceGrpc;
 import flotilla.v1.LoginRequest;
 import flotilla.v1.LoginResponse;
 import flotilla.v1.LoginServiceGrpc;
@@ -46,6 +47,8 @@ final class Brokers {
   private static final Pattern ADDRESS = Pattern.compile("(\\[[\\p{XDigit}:.]+]|[\\w.-]+)(?::(\\d{1,5}))?");
 
   final Duration timeout;
+  /** Empty: none. */
+  final String rack;
   /** What is open, and is closed with the client. */
   final Set<Producer> producers = ConcurrentHashMap.newKeySet();
   final Set<RecordSource> consumers = ConcurrentHashMap.newKeySet();
@@ -77,12 +80,13 @@ final class Brokers {
   Brokers(String addresses, ConnectOptions options) {
     restoreProviders();
     timeout = options.timeout;
+    rack = options.checkedRack();
     List<String> bootstrap = parseAddresses(addresses);
     ConnectOptions.Credential credential = options.credential();
     login = credential.jwt() == null ? null : new Login(credential.jwt(), this::logIn);
-    endpoints = new Endpoints(bootstrap, options, login == null
+    endpoints = new Endpoints(bootstrap, options, rack, login == null
         ? MetadataUtils.newAttachHeadersInterceptor(TokenInterceptor.bearer(credential.apiKey())) : new TokenInterceptor(login));
-    discovery = new Discovery(bootstrap, endpoints);
+    discovery = new Discovery(bootstrap, rack, endpoints);
     discovery.start(); // its probes log in, which needs all fields
     daemon("failure detector", new FailureDetector(endpoints)).start();
   }
@@ -91,6 +95,15 @@ final class Brokers {
   Endpoint endpoint() {
     discovery.awaitFirstLookup();
     return endpoints.inUse();
+  }
+
+  /** As {@link #endpoint()}, but Fetch and Subscribe prefer a node in the client's rack. */
+  Endpoint endpoint(MethodDescriptor<?, ?> method) {
+    if (rack.isEmpty() || (method != ConsumeServiceGrpc.getFetchMethod() && method != ConsumeServiceGrpc.getSubscribeMethod())) {
+      return endpoint();
+    }
+    discovery.awaitFirstRackSearch();
+    return endpoints.inRack().orElseGet(this::endpoint);
   }
 
   /** The next call goes to another node, unless another thread has failed over already. */
@@ -115,7 +128,7 @@ final class Brokers {
   <Q, A> A call(MethodDescriptor<Q, A> method, Q request, Attempts attempts, Consumer<A> check) {
     Deadline end = after(attempts.total);
     for (int failures = 0; ; ++failures) {
-      Endpoint endpoint = endpoint();
+      Endpoint endpoint = endpoint(method);
       try {
         Deadline limit = end.minimum(after(attempts.each));
         Channel channel = attempts.repeatable ? endpoint.channel : endpoint.spare;

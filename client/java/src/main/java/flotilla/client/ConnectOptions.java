@@ -26,6 +26,7 @@ public final class ConnectOptions {
   private String apiKey;
   private String tokenFile;
   private Callable<String> tokenCallback;
+  private String rack;
 
   /** {@code apiKey} may be empty, and {@code jwt} may be null. At most one is set. */
   record Credential(String apiKey, JwtSource jwt) {}
@@ -74,6 +75,22 @@ public final class ConnectOptions {
   public ConnectOptions timeout(Duration limit) {
     timeout = limit;
     return this;
+  }
+
+  /** This client's rack, as in node.rack. Consumers and readers fetch from a node in it. Default: FLOTILLA_RACK. Empty: none. */
+  public ConnectOptions rack(String name) {
+    rack = Objects.requireNonNullElse(name, "");
+    return this;
+  }
+
+  /** From the options, or else from the environment. */
+  String checkedRack() {
+    String name = rack != null ? rack : System.getenv().getOrDefault("FLOTILLA_RACK", "").strip();
+    if (!name.matches("[A-Za-z0-9._-]{0,249}")) {
+      throw new IllegalArgumentException(
+          "'" + name + "' is not a valid rack (rack or FLOTILLA_RACK); use at most 249 letters, digits, '.', '_', '-'");
+    }
+    return name;
   }
 
   ChannelCredentials credentials() {

@@ -105,9 +105,9 @@ public final class ConsumeOptions {
     return copy;
   }
 
-  /** Whether the member has to know its partitions from the start. */
-  boolean needsPartitions() {
-    return !autoCommit || onAssigned != null || onRevoked != null || onLost != null;
+  /** Whether the member has to know its partitions from the start. A transaction commits the token of a Poll. */
+  boolean needsPartitions(String rack) {
+    return !autoCommit || onAssigned != null || onRevoked != null || onLost != null || (!rack.isEmpty() && !request.getTransactional());
   }
 
   int batchSize() {
@@ -119,8 +119,8 @@ public final class ConsumeOptions {
   }
 
   /** With a new member id. */
-  PollRequest firstPoll(String group, List<String> topics) {
+  PollRequest firstPoll(String group, List<String> topics, String rack) {
     return request.clone().setGroup(group).addAllTopics(topics).setMember(UUID.randomUUID().toString())
-        .setReceiveBytesMax(Brokers.RECEIVE_BYTES_MAX).build();
+        .setRack(rack).setReceiveBytesMax(Brokers.RECEIVE_BYTES_MAX).build();
   }
 }

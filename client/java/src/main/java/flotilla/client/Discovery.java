@@ -10,10 +10,10 @@ import java.lang.System.Logger.Level;
 import java.net.Inet6Address;
 import java.net.InetAddress;
 import java.net.UnknownHostException;
-import java.util.ArrayList;
 import java.util.Collection;
 import java.util.HashMap;
 import java.util.HashSet;
+import java.util.LinkedHashMap;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
@@ -32,14 +32,18 @@ import java.util.stream.Stream;
 final class Discovery {
   private static final long REFRESH_MS_MIN = 1000;
   private static final long REFRESH_MS_MAX = 30_000;
+  /** While no node in the client's rack is healthy. */
+  private static final long RACK_REFRESH_MS = 3000;
   private static final long FIRST_LOOKUP_MS_MAX = 2000;
   private static final GetMetadataRequest PROBE = GetMetadataRequest.newBuilder().setNodesOnly(true).build();
 
   private final List<String> bootstrapAddresses;
+  private final String rack;
   private final Endpoints endpoints;
   private final Thread thread = Brokers.daemon("discovery", this::run);
   private final Semaphore refreshWanted = new Semaphore(0);
   private final CountDownLatch firstLookup = new CountDownLatch(1);
+  private final CountDownLatch firstRackSearch = new CountDownLatch(1);
   private final BlockingQueue<Reply> replies = new LinkedBlockingQueue<>();
 
   // Owned by the thread.
@@ -48,12 +52,15 @@ final class Discovery {
   private final Set<Endpoint> verified = new LinkedHashSet<>();
   private Set<String> advertised = Set.of();
   private String clusterId = "";
+  private boolean rackHasNodes;
+  private boolean warnedOfRack;
 
   /** Either {@code metadata} or {@code failure} is null. */
   private record Reply(Endpoint from, GetMetadataResponse metadata, Throwable failure) {}
 
-  Discovery(List<String> bootstrapAddresses, Endpoints endpoints) {
+  Discovery(List<String> bootstrapAddresses, String rack, Endpoints endpoints) {
     this.bootstrapAddresses = bootstrapAddresses;
+    this.rack = rack;
     this.endpoints = endpoints;
   }
 
@@ -63,9 +70,18 @@ final class Discovery {
 
   /** Until the names are resolved, gRPC would choose among their addresses, and not fail over from a frozen one. */
   void awaitFirstLookup() {
-    if (firstLookup.getCount() > 0) {
-      Brokers.interruptibly(() -> firstLookup.await(FIRST_LOOKUP_MS_MAX, MILLISECONDS));
-      firstLookup.countDown(); // after a timeout, later calls do not wait again
+    awaitOnce(firstLookup);
+  }
+
+  /** Until a node in the client's rack has responded, or all nodes have been probed. */
+  void awaitFirstRackSearch() {
+    awaitOnce(firstRackSearch);
+  }
+
+  private static void awaitOnce(CountDownLatch event) {
+    if (event.getCount() > 0) {
+      Brokers.interruptibly(() -> event.await(FIRST_LOOKUP_MS_MAX, MILLISECONDS));
+      event.countDown(); // after a timeout, later calls do not wait again
     }
   }
 
@@ -83,7 +99,9 @@ final class Discovery {
       while (true) {
         boolean allResponded = refresh();
         Thread.sleep(REFRESH_MS_MIN);
-        refreshWanted.tryAcquire((allResponded ? REFRESH_MS_MAX : pauseMs) - REFRESH_MS_MIN, MILLISECONDS);
+        long waitMs = allResponded ? REFRESH_MS_MAX : pauseMs;
+        boolean rackIsDown = rackHasNodes && endpoints.inRack().isEmpty();
+        refreshWanted.tryAcquire((rackIsDown ? Math.min(waitMs, RACK_REFRESH_MS) : waitMs) - REFRESH_MS_MIN, MILLISECONDS);
         refreshWanted.drainPermits();
         pauseMs = allResponded ? REFRESH_MS_MIN : Math.min(2 * pauseMs, REFRESH_MS_MAX);
       }
@@ -107,16 +125,34 @@ final class Discovery {
         reply.from.markFailed();
         allResponded = false;
       } else if (reply.failure == null && verify(reply.from, reply.metadata)) {
-        for (String address : addressesIn(reply.metadata)) {
+        Map<String, String> racks = racksByAddress(reply.metadata);
+        for (String address : racks.keySet()) {
           if (current.add(address) && !previous.contains(address)) {
             resolve(address).forEach(endpoint -> probe(endpoint, probed));
           }
         }
+        learnRacks(racks);
       }
+    }
+    if (!current.isEmpty()) {
+      firstRackSearch.countDown();
     }
     advertised = current.isEmpty() ? previous : current;
     forgetAllBut(advertised.stream().flatMap(address -> endpointsOf(address).stream()).toList());
     return allResponded;
+  }
+
+  private void learnRacks(Map<String, String> racks) {
+    if (rack.isEmpty() || racks.isEmpty()) {
+      return;
+    }
+    racks.forEach((address, name) -> endpointsOf(address).forEach(endpoint -> endpoint.inRack = name.equals(rack)));
+    endpoints.inRack().ifPresent(found -> firstRackSearch.countDown());
+    rackHasNodes = racks.containsValue(rack);
+    if (!rackHasNodes && !warnedOfRack) {
+      warnedOfRack = true;
+      Brokers.LOG.log(Level.WARNING, "no node is in rack {0}, so reads go to any node; compare it with node.rack, also its case", rack);
+    }
   }
 
   private void resolveBootstrap() {
@@ -132,6 +168,9 @@ final class Discovery {
 
   private void probe(Endpoint endpoint, Set<Endpoint> probed) {
     if (probed.add(endpoint)) {
+      if (endpoint.inRack) {
+        endpoint.probe(endpoint.channel); // metadata does not say whether the node is isolated
+      }
       endpoint.start(ClusterServiceGrpc.getGetMetadataMethod(), PROBE, endpoint.probeOptions())
           .whenComplete((metadata, failure) -> replies.add(new Reply(endpoint, metadata, failure)));
     }
@@ -168,16 +207,16 @@ final class Discovery {
     endpoints.publish(Stream.concat(bootstrap.stream(), verified.stream()).distinct().toList());
   }
 
-  private static List<String> addressesIn(GetMetadataResponse metadata) {
-    List<String> addresses = new ArrayList<>();
+  private static Map<String, String> racksByAddress(GetMetadataResponse metadata) {
+    Map<String, String> racks = new LinkedHashMap<>();
     for (Node node : metadata.getNodesList()) {
       try {
-        addresses.add(Brokers.parseAddress(node.getClientAddress()));
+        racks.put(Brokers.parseAddress(node.getClientAddress()), node.getRack());
       } catch (IllegalArgumentException unusable) {
         Brokers.LOG.log(Level.DEBUG, "node {0} is ignored: {1}", node.getNodeId(), unusable.getMessage());
       }
     }
-    return addresses;
+    return racks;
   }
 
   /** An endpoint for each IP address of HOST:PORT. While DNS fails, the last result stays valid. */

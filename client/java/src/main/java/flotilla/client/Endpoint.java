@@ -18,9 +18,11 @@ import io.grpc.Metadata;
 import io.grpc.MethodDescriptor;
 import io.grpc.Status;
 import java.time.Duration;
+import java.util.List;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicInteger;
 
@@ -37,6 +39,10 @@ final class Endpoint implements ClientInterceptor {
   /** For a probe that must not queue behind records, and for calls that may not be repeated. */
   final ManagedChannel spare;
   volatile boolean isolated;
+  /** The node is in the client's rack. */
+  volatile boolean inRack;
+  /** Random, so that clients spread over the nodes of a rack. */
+  final int rank = ThreadLocalRandom.current().nextInt();
   /** Calls with these options report their progress to {@link #nanosSilentSince}. */
   final CallOptions tracked = CallOptions.DEFAULT.withExecutor(Runnable::run).withStreamTracerFactory(new Progress());
   private final ManagedChannelBuilder<?> channels;
@@ -51,7 +57,7 @@ final class Endpoint implements ClientInterceptor {
   volatile long heardAt = failedAt;
 
   /** Does not connect yet. TLS is verified against {@code authority}. */
-  Endpoint(String address, String authority, ChannelCredentials credentials, ClientInterceptor bearer) {
+  Endpoint(String address, String authority, ChannelCredentials credentials, List<ClientInterceptor> headers) {
     String target = "dns:///" + address.replace("%", "%25").replace("[", "%5B").replace("]", "%5D");
     channels = Grpc.newChannelBuilder(target, credentials)
         .keepAliveTime(10, TimeUnit.SECONDS) // brokers allow no more pings than this
@@ -60,7 +66,8 @@ final class Endpoint implements ClientInterceptor {
         .disableRetry() // only this package knows which calls are safe to retry
         .disableServiceConfigLookUp()
         .proxyDetector(server -> null)
-        .intercept(bearer, this)
+        .intercept(headers)
+        .intercept(this)
         .overrideAuthority(authority);
     channel = channels.build();
     spare = channels.build();
@@ -103,6 +110,11 @@ final class Endpoint implements ClientInterceptor {
 
   boolean isAvoided() {
     return heardAt - avoidUntil < 0;
+  }
+
+  /** It has answered since its last failure, which is not recent. */
+  boolean isHealthy() {
+    return heardAt - failedAt > 0 && nanosSinceFailure() > AVOIDANCE_NANOS_MIN && !isAvoided();
   }
 
   /** Starts one unary call. The options derive from {@link #tracked}. Cancelling the future cancels the call. */

@@ -3,6 +3,8 @@ package flotilla.client;
 import io.grpc.ChannelCredentials;
 import io.grpc.ClientInterceptor;
 import io.grpc.ManagedChannel;
+import io.grpc.Metadata;
+import io.grpc.stub.MetadataUtils;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collection;
@@ -11,6 +13,7 @@ import java.util.Comparator;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 
 /** The endpoints that calls may go to, in the order of preference, and the one in use. Any thread may use it. */
 final class Endpoints {
@@ -18,7 +21,7 @@ final class Endpoints {
   private static final long PENALTY_NANOS = Duration.ofSeconds(30).toNanos();
 
   private final ChannelCredentials credentials;
-  private final ClientInterceptor bearer;
+  private final List<ClientInterceptor> headers;
   private final String tlsName;
   private final Map<String, Endpoint> byAddress = new HashMap<>();
   /** Shut down, but perhaps still with calls in flight. */
@@ -29,9 +32,11 @@ final class Endpoints {
   /** An isolated node is not left then: it may have the only replica. */
   volatile boolean readsUnreplicated;
 
-  Endpoints(List<String> bootstrap, ConnectOptions options, ClientInterceptor bearer) {
+  Endpoints(List<String> bootstrap, ConnectOptions options, String rack, ClientInterceptor bearer) {
     credentials = options.credentials();
-    this.bearer = bearer;
+    Metadata rackHeader = new Metadata();
+    rackHeader.put(Metadata.Key.of("flotilla-rack", Metadata.ASCII_STRING_MARSHALLER), rack);
+    headers = rack.isEmpty() ? List.of(bearer) : List.of(bearer, MetadataUtils.newAttachHeadersInterceptor(rackHeader));
     tlsName = options.ca == null ? null : options.tlsName;
     publish(bootstrap.stream().map(address -> open(address, address)).toList());
   }
@@ -48,11 +53,17 @@ final class Endpoints {
     return usable;
   }
 
+  /** A healthy endpoint in the client's rack. */
+  synchronized Optional<Endpoint> inRack() {
+    return usable.stream().filter(endpoint -> endpoint.inRack && endpoint.isHealthy() && (!endpoint.isolated || readsUnreplicated))
+        .min(Comparator.comparingInt(endpoint -> endpoint.rank));
+  }
+
   /** The endpoint of {@code address}, which {@code name} resolves to. It is not used until it is published. */
   synchronized Endpoint open(String address, String name) {
     checkOpen();
     String authority = tlsName == null ? name : tlsName;
-    return byAddress.computeIfAbsent(address, key -> new Endpoint(key, authority, credentials, bearer));
+    return byAddress.computeIfAbsent(address, key -> new Endpoint(key, authority, credentials, headers));
   }
 
   synchronized void publish(List<Endpoint> endpoints) {

@@ -227,7 +227,7 @@ final class FetchingMember extends Member {
     JoinGroupRequest.Builder request = JoinGroupRequest.newBuilder()
         .setGroup(settings.getGroup()).addAllTopics(settings.getTopicsList()).setMember(settings.getMember())
         .setInstance(settings.getInstance()).setSessionMs(settings.getSessionMs()).setStart(settings.getStart())
-        .setMaxWaitMs(waitMs);
+        .setRack(settings.getRack()).setMaxWaitMs(waitMs);
     for (PartitionState state : records.partitions.values()) {
       request.addHeldBuilder().setTopic(state.topic).setPartition(state.id.partition()).setEpoch(state.epoch);
     }

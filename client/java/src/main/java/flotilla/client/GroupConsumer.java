@@ -17,7 +17,7 @@ import java.util.List;
  * <p>A record that is not processed is redelivered: in the next loop, or to another member once this one has left.
  *
  * <p>The group's coordinator fetches for the member by default. The member fetches for itself if it has a rebalance
- * callback or no auto-commit, and from its first {@code commit}, {@code seek}, {@code pause} or {@code assignment} on.
+ * callback, a rack or no auto-commit, and from its first {@code commit}, {@code seek}, {@code pause} or {@code assignment} on.
  * That needs feature level 3, and {@link ConsumedRecord#lostDeliveries} is then not counted.
  */
 public final class GroupConsumer extends RecordSource {
@@ -36,7 +36,7 @@ public final class GroupConsumer extends RecordSource {
     this.options = options.copy();
     this.topics = List.copyOf(topics);
     this.group = group;
-    selfFetching = options.needsPartitions();
+    selfFetching = options.needsPartitions(brokers.rack);
     brokers.consumers.add(this);
   }
 
@@ -129,7 +129,7 @@ public final class GroupConsumer extends RecordSource {
 
   private Member member() {
     if (member == null) {
-      var session = new GroupSession(calls, options.firstPoll(group, topics),
+      var session = new GroupSession(calls, options.firstPoll(group, topics, calls.brokers.rack),
           () -> nanosProcessing() > options.handlingMaxNanos());
       member = selfFetching ? new FetchingMember(session, records, options) : new PollingMember(session, records);
     }

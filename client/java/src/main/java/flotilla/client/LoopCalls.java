@@ -32,7 +32,7 @@ final class LoopCalls {
   /** Null after a transient error, or when stopped. */
   <Q, A> A attempt(MethodDescriptor<Q, A> method, Q request) {
     long start = System.nanoTime();
-    Endpoint endpoint = brokers.endpoint();
+    Endpoint endpoint = brokers.endpoint(method);
     try {
       A response = untilStopped(() -> Brokers.download(endpoint, method, request, Brokers.ATTEMPT.toNanos()));
       succeeded();

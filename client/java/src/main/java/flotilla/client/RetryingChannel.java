@@ -41,7 +41,7 @@ final class RetryingChannel extends Channel {
   @Override
   public <Q, A> ClientCall<Q, A> newCall(MethodDescriptor<Q, A> method, CallOptions options) {
     boolean unary = method.getType() == MethodDescriptor.MethodType.UNARY;
-    return unary ? new Unary<>(method, options) : new Stream<>(brokers.endpoint(), method, options);
+    return unary ? new Unary<>(method, options) : new Stream<>(brokers.endpoint(method), method, options);
   }
 
   /** A request id makes a call idempotent. */

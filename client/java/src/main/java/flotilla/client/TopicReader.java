@@ -76,8 +76,11 @@ public final class TopicReader extends RecordSource {
       calls.sleep(waitMs);
       return false;
     }
+    if (subscription != null && calls.brokers.endpoints.inRack().filter(node -> node != subscription.endpoint).isPresent()) {
+      release();
+    }
     if (subscription == null) {
-      Endpoint endpoint = calls.brokers.endpoint();
+      Endpoint endpoint = calls.brokers.endpoint(ConsumeServiceGrpc.getSubscribeMethod());
       subscription = calls.untilStopped(() -> new Subscription(endpoint, subscribeRequest()));
     }
     long start = System.nanoTime();
