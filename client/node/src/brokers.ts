@@ -2,7 +2,7 @@
 import * as grpc from "@grpc/grpc-js";
 import { readFileSync } from "node:fs";
 import { isIPv6 } from "node:net";
-import { decode, encode, type Method, methodNamed, typeNamed } from "./codec";
+import { decode, encode, type Method, methodNamed, show, typeNamed } from "./codec";
 import { type BrokerError, closedError, FlotillaError, fromBroker, invalid, isTransient, type Retry } from "./errors";
 import type { LoginResponse } from "./generated";
 import { credentialOf, Login } from "./identity";
@@ -29,6 +29,8 @@ export interface ConnectOptions {
   tokenCallback?: () => string | Promise<string>;
   /** How long a call may take with all its attempts, milliseconds. Default: 30,000. */
   timeoutMs?: number;
+  /** This client's rack, as in node.rack. Consumers and readers fetch from a node in it. Default: FLOTILLA_RACK. Empty: none. */
+  rack?: string;
 }
 
 /**
@@ -61,6 +63,8 @@ const ATTEMPT_MS = 10_000;
 const LOGIN_TIMEOUT_MS = 5_000;
 // The reasons of errors that no node has sent.
 const NO_ANSWER = new Set(["UNREACHABLE", "CONNECTION_LOST", "TIMED_OUT"]);
+// These calls prefer a node in the client's rack.
+const READS = new Set(["fetch", "subscribe"]);
 /**
  * Records of up to 32 MiB, and their framing.
  * @internal
@@ -115,8 +119,15 @@ function credentialsOf(options: ConnectOptions): grpc.ChannelCredentials {
   }
 }
 
-function metadataOf(bearer: string): grpc.Metadata {
+function rackOf({ rack }: ConnectOptions): string {
+  const name = rack ?? process.env["FLOTILLA_RACK"]?.trim() ?? "";
+  if (typeof name === "string" && /^[\w.-]{0,249}$/.test(name)) return name;
+  throw invalid(`${show(name)} is not a valid rack (rack or FLOTILLA_RACK); use at most 249 letters, digits, '.', '_', '-'`);
+}
+
+function metadataOf(bearer: string, rack: string): grpc.Metadata {
   const metadata = new grpc.Metadata();
+  if (rack !== "") metadata.set("flotilla-rack", rack);
   if (bearer !== "") metadata.set("authorization", `Bearer ${bearer}`);
   return metadata;
 }
@@ -167,6 +178,7 @@ export class Brokers {
     this.timeoutMs = options.timeoutMs ?? 30_000;
     this.attempts = { timeoutMs: this.timeoutMs, attemptMs: ATTEMPT_MS, repeatable: true };
     const bootstrap = parseAddresses(addresses);
+    const rack = rackOf(options);
     const credentials = credentialsOf(options);
     const credential = credentialOf(options);
     if (typeof credential === "string") this.apiKey = credential;
@@ -185,7 +197,7 @@ export class Brokers {
       "grpc.use_local_subchannel_pool": 1,
       ...(options.ca === undefined ? {} : { "grpc.ssl_target_name_override": tlsName, "grpc.default_authority": tlsName }),
     };
-    this.nodes = new Nodes(bootstrap, {
+    this.nodes = new Nodes(bootstrap, rack, {
       open: (address) => new Endpoint(address, new grpc.Client(`dns:${address}`, credentials, channelOptions)),
       call: (endpoint, name, request, timeoutMs, signal) => this.probe(endpoint, name, request, timeoutMs, signal),
     });
@@ -222,9 +234,10 @@ export class Brokers {
       let endpoint: Endpoint | undefined; // undefined: the call was not sent
       try {
         if (this.login) bearer = await this.login.token(attemptMs(), how.signal);
+        if (READS.has(method.name)) await this.nodes.searchRack();
         if (this.nodes.failover) await this.nodes.failover;
         if (this.closed) throw closedError();
-        endpoint = this.nodes.current;
+        endpoint = this.endpointFor(method);
         const answer = read(await this.attempt(endpoint, method, request, bearer, attemptMs(), how));
         this.nodes.succeeded(endpoint);
         return answer;
@@ -252,10 +265,11 @@ export class Brokers {
    */
   async *stream(method: Method, requests: Iterable<Buffer> | AsyncIterable<Buffer>, signal?: AbortSignal): AsyncGenerator<Buffer, void> {
     const bearer = this.login ? await this.login.token(this.timeoutMs, signal) : this.apiKey;
+    if (READS.has(method.name)) await this.nodes.searchRack();
     if (this.nodes.failover) await this.nodes.failover;
     if (this.closed) throw closedError();
-    const endpoint = this.nodes.current;
-    const call = endpoint.channel.makeBidiStreamRequest(method.path, same, same, metadataOf(bearer));
+    const endpoint = this.endpointFor(method);
+    const call = endpoint.channel.makeBidiStreamRequest(method.path, same, same, metadataOf(bearer, this.nodes.rack));
     const cancel = (): void => call.cancel();
     let stalled: FlotillaError | undefined;
     const giveUp = (error: FlotillaError): void => {
@@ -304,6 +318,10 @@ export class Brokers {
     for (const outcome of outcomes) if (outcome.status === "rejected") throw outcome.reason;
   }
 
+  private endpointFor(method: Method): Endpoint {
+    return (READS.has(method.name) ? this.nodes.inRack : undefined) ?? this.nodes.current;
+  }
+
   private failed(endpoint: Endpoint, error: FlotillaError): void {
     if (error.retry !== "NEVER") this.nodes.fail(endpoint, !NO_ANSWER.has(error.reason));
   }
@@ -348,7 +366,7 @@ export class Brokers {
     return new Promise((resolve, reject) => {
       const { signal, largeResponse } = how;
       const options = largeResponse ? {} : { deadline: Date.now() + Math.max(1, timeoutMs) };
-      const metadata = metadataOf(bearer);
+      const metadata = metadataOf(bearer, this.nodes.rack);
       const call = endpoint.channel.makeUnaryRequest(method.path, same, same, request, metadata, options, (failure, answer) => {
         signal?.removeEventListener("abort", cancel);
         clearTimeout(connecting);

@@ -1,5 +1,6 @@
 // A member of a group. It uses Poll, the only call that counts lost deliveries, until the program needs to know its partitions. From then
-// on it is a self-fetching member with the same member id.
+// on it is a self-fetching member with the same member id. The records of Poll pass through the coordinator, so a member with a rack is
+// self-fetching from the start, unless it is transactional.
 //
 // The records of a Poll are committed as a whole, by the token that the next Poll carries.
 import { type Brokers, RECEIVE_BYTES_MAX } from "./brokers";
@@ -38,7 +39,8 @@ export class Member implements Feed {
     this.membership = new Membership(brokers, topics, options, stopping);
     this.outage = new Outage(`group ${options.group}`);
     const { autoCommit = true, onAssigned, onRevoked, onLost } = options;
-    if (!transactional && (!autoCommit || onAssigned || onRevoked || onLost)) this.fetcher = new Fetcher(this.membership);
+    const selfFetching = !autoCommit || onAssigned || onRevoked || onLost || brokers.nodes.rack;
+    if (!transactional && selfFetching) this.fetcher = new Fetcher(this.membership);
   }
 
   take(): ConsumedRecord | undefined {

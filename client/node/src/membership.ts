@@ -58,7 +58,8 @@ export class Membership {
   /** Poll or JoinGroup. */
   async join<T extends { notices: PollNotice[] }>(name: "poll" | "joinGroup", fields: Request, mode: Mode): Promise<T> {
     const { instance, start } = this.options;
-    const request = { ...this.who(), topics: this.topics, sessionMs: this.sessionMs, instance, start: startOf(start), ...fields };
+    const { rack } = this.brokers.nodes;
+    const request = { ...this.who(), topics: this.topics, sessionMs: this.sessionMs, instance, rack, start: startOf(start), ...fields };
     const sentAt = performance.now();
     this.joined = true;
     try {

@@ -3,6 +3,7 @@
 // The bootstrap addresses are used in turn, the next one after each failure. When all of them have failed, the addresses that the cluster
 // advertises and the single addresses of each DNS name are probed, and the first one that answers as the same cluster is the fallback. A
 // client whose bootstrap addresses work therefore never connects to an advertised address, which may be unreachable or somebody else's.
+// The exception is a client with a rack: it reads over a second connection, to a node in that rack that has answered as the same cluster.
 //
 // The failure detector probes a node at which calls wait. The node has failed if it is silent or isolated while another node, the witness,
 // answers. So a paused client, or one whose own network is down, suspects no node.
@@ -12,7 +13,7 @@ import { setMaxListeners } from "node:events";
 import { connect } from "node:net";
 import { FlotillaError } from "./errors";
 import type { GetMetadataResponse, GetServerInfoResponse } from "./generated";
-import { atMost, pause } from "./waiting";
+import { atMost, pause, warn } from "./waiting";
 
 /** @internal */
 export class Endpoint {
@@ -38,6 +39,7 @@ export interface Transport {
 }
 
 const REFRESH_EVERY_MS = 30_000;
+const RACK_SEARCH_EVERY_MS = 5_000;
 // Failures start at most one refresh and one search in this time.
 const FAILURE_BACKOFF_MS = 1_000;
 const PROBE_TIMEOUT_MS = 2_000;
@@ -58,6 +60,8 @@ export class Nodes {
   failover: Promise<void> | undefined;
   /** An isolated node is not left then: it may have the only replica. */
   readsUnreplicated = false;
+  /** Where reads go. Await `searchRack` before taking it. Undefined: they go to `current`. */
+  inRack: Endpoint | undefined;
   private readonly bootstrap: Endpoint[];
   private at: number;
   private fallback: Endpoint | undefined;
@@ -70,10 +74,15 @@ export class Nodes {
   private searchAt = 0;
   private returnAt = 0; // when to check whether a bootstrap address works again
   private searching: Promise<void> | undefined;
+  private rackAddresses: string[] = [];
+  private rackSearchAt = 0;
+  private firstRackSearch: Promise<void> | undefined;
+  private warnedOfRack = false;
   private readonly closing = new AbortController();
 
   constructor(
     addresses: readonly string[],
+    readonly rack: string,
     private readonly transport: Transport,
   ) {
     this.bootstrap = addresses.map((address) => transport.open(address));
@@ -88,8 +97,19 @@ export class Nodes {
     return this.fallback ?? this.bootstrap[this.at]!;
   }
 
+  /** Starts a search for a node in the client's rack if one is due. Waits only for the first search. */
+  async searchRack(): Promise<void> {
+    if (this.inRack && stateOf(this.inRack) !== grpc.connectivityState.READY) this.leaveRack();
+    if (this.rack && !this.inRack && !this.closing.signal.aborted && performance.now() >= this.rackSearchAt) {
+      this.rackSearchAt = Infinity;
+      const search = this.findInRack().finally(() => (this.rackSearchAt = performance.now() + RACK_SEARCH_EVERY_MS));
+      this.firstRackSearch ??= atMost(search, PROBE_TIMEOUT_MS);
+    }
+    await this.firstRackSearch;
+  }
+
   succeeded(endpoint: Endpoint): void {
-    if (this.failed.size > 0) this.failed.clear();
+    if (this.failed.size > 0 && endpoint !== this.inRack) this.failed.clear();
     const now = (endpoint.servedAt = endpoint.heardAt = performance.now());
     if (now > (this.avoidUntil.get(endpoint.address) ?? Infinity)) this.avoidUntil.delete(endpoint.address);
     if (now >= this.refreshAt) void this.refresh(endpoint);
@@ -102,6 +122,7 @@ export class Nodes {
   /** After a transient error. `answered`: the error is the node's own, so the connection works. */
   fail(endpoint: Endpoint, answered: boolean): void {
     const now = performance.now();
+    if (endpoint === this.inRack) return this.leaveRack();
     if (answered && now >= this.refreshAt) void this.refresh(endpoint);
     this.refreshAt = Math.min(this.refreshAt, now + FAILURE_BACKOFF_MS);
     if (endpoint !== (this.fallback ?? this.bootstrap[this.at])) return;
@@ -132,6 +153,7 @@ export class Nodes {
 
   close(): void {
     this.closing.abort();
+    this.leaveRack();
     this.fallback?.channel.close();
     for (const { channel } of [...this.bootstrap, ...this.spares.values()]) channel.close();
   }
@@ -143,9 +165,30 @@ export class Nodes {
       const answer = await this.transport.call<GetMetadataResponse>(endpoint, "getMetadata", { nodesOnly: true }, PROBE_TIMEOUT_MS, signal);
       this.clusterId = answer.clusterId;
       this.advertised = answer.nodes.map((node) => node.clientAddress).filter(Boolean);
+      this.rackAddresses = answer.nodes.filter((node) => node.rack === this.rack).map((node) => node.clientAddress);
+      if (this.rack && answer.nodes.length > 0 && this.rackAddresses.length === 0 && !this.warnedOfRack) {
+        this.warnedOfRack = true;
+        warn(`no node is in rack ${this.rack}, so reads go to any node; compare it with node.rack, also its case`);
+      }
     } catch (error) {
       if ((error as { retry?: string }).retry !== "NEVER") this.refreshAt = performance.now() + FAILURE_BACKOFF_MS;
     }
+  }
+
+  // The order is random, so that clients spread over the nodes. Those that have failed come last.
+  private async findInRack(): Promise<void> {
+    await this.refresh(this.current);
+    const ranked = this.rackAddresses.map((address) => ({ address, rank: Math.random() + Number(this.avoidUntil.has(address)) }));
+    for (const { address } of ranked.sort((a, b) => a.rank - b.rank)) {
+      this.inRack = await this.withProbes((signal) => this.probe({ address, trusted: false }, signal, true)).catch(() => undefined);
+      if (this.inRack) return void this.spares.delete(address);
+    }
+  }
+
+  // Calls in flight go on.
+  private leaveRack(): void {
+    this.inRack?.channel.close();
+    this.inRack = undefined;
   }
 
   private async check(endpoint: Endpoint, signal: AbortSignal): Promise<void> {
@@ -168,6 +211,7 @@ export class Nodes {
     if (!(await isSuspect(suspectedAt + Math.max(SILENCE_MS - SUSPECT_AFTER_MS, 2 * (performance.now() - suspectedAt))))) return;
     this.avoidUntil.set(address, performance.now() + AVOIDANCE_MS_MIN);
     if (this.current.address === address) this.use(witness);
+    if (this.inRack?.address === address) this.leaveRack();
     const text = `${address}: the node does not answer, or is isolated`;
     for (const onFailure of endpoint.calls) onFailure(new FlotillaError("CONNECTION_LOST", text, { retry: "IF_IDEMPOTENT" }));
   }

@@ -38,6 +38,7 @@ const KNOWN = {
     tokenFile: true,
     tokenCallback: true,
     timeoutMs: true,
+    rack: true,
   } satisfies Names<ConnectOptions>,
   producer: {
     lingerMs: true,

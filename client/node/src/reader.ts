@@ -5,6 +5,7 @@ import type { Input } from "./calls";
 import { decode, encode, methodNamed, show } from "./codec";
 import { type BrokerError, fromBroker, invalid, throwFirstError } from "./errors";
 import type { GetMetadataResponse, IsolationLevel, ListOffsetsResponse, StartPosition, SubscribeResponse } from "./generated";
+import type { Endpoint } from "./nodes";
 import { Assignment, type ConsumedRecord, namesOf, offsetOf, PartitionBuffer, startOf, type TopicPartition } from "./records";
 import { type Feed, outageTimeoutOf, RecordSource, type SourceOptions } from "./source";
 import { atMost, Outage, pause } from "./waiting";
@@ -57,6 +58,7 @@ class Position extends PartitionBuffer {
 
 interface Stream {
   cancel: AbortController;
+  inRack: Endpoint | undefined; // when the stream was opened
   events: AsyncGenerator<Buffer, void>;
   next?: Promise<IteratorResult<Buffer, void>> | undefined; // outlives a poll that times out
 }
@@ -100,7 +102,10 @@ class Subscription implements Feed {
     try {
       if (!(await this.outage.due(waitMs, this.stopping))) return;
       if (!this.topicId) await this.locate(true);
+      const { nodes } = this.brokers;
+      await nodes.searchRack();
       if (this.partitions.ready()) return; // it was resumed meanwhile
+      if (nodes.inRack && nodes.inRack !== this.stream?.inRack) this.closeStream();
       stream = this.stream ??= this.openStream();
       if (!stream) return await pause(Math.min(waitMs, IDLE_MS), this.stopping);
       const next = await atMost((stream.next ??= handled(stream.events.next())), waitMs);
@@ -174,7 +179,7 @@ class Subscription implements Feed {
     const { isolationLevel } = this;
     const request = encode(SUBSCRIBE.request, { topics, untilEnd, isolationLevel, receiveBytesMax: RECEIVE_BYTES_MAX });
     const cancel = new AbortController();
-    return { cancel, events: this.brokers.stream(SUBSCRIBE, [request], cancel.signal) };
+    return { cancel, inRack: this.brokers.nodes.inRack, events: this.brokers.stream(SUBSCRIBE, [request], cancel.signal) };
   }
 
   private closeStream(): void {
