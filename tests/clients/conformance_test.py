@@ -16,6 +16,7 @@ from conformance_faults import FaultsTest  # noqa: F401
 from conformance_locks import LocksTest  # noqa: F401
 from conformance_producers import KeysTest, ProducersTest  # noqa: F401
 from conformance_queues import QueueFaultsTest, QueuesTest, WorkersTest  # noqa: F401
+from conformance_racks import RackOptionTest, RacksTest  # noqa: F401
 from conformance_readers import ReadersTest  # noqa: F401
 from conformance_records import RecordsTest  # noqa: F401
 from conformance_retries import RetriesTest  # noqa: F401

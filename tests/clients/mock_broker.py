@@ -23,6 +23,7 @@ class MockBroker(
 
     def __init__(self, credentials=None, refusals=None, delay_s=0.0, in_flight=1, host="127.0.0.1", port=0):
         self.calls = []  # (name, the value of `authorization`)
+        self.racks = set()  # the values of `flotilla-rack`
         self.arrivals = []  # (sequence, time, request)
         self.written = []  # sequences
         self.commits = []  # requests; the response to the first one is lost
@@ -95,6 +96,7 @@ class MockBroker(
 
     def _note(self, name, context):
         self.calls.append((name, dict(context.invocation_metadata()).get("authorization")))
+        self.racks.add(dict(context.invocation_metadata()).get("flotilla-rack"))
 
     def _arrive(self, request):
         self.arrivals.append((request.items[0].batch.base_sequence, time.monotonic(), request))

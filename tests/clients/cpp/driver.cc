@@ -468,6 +468,7 @@ ClientOptions OptionsOf(const std::string& addresses) {
   options.tls.key_file = Variable("FLOTILLA_KEY");
   options.api_key = Variable("DRIVER_API_KEY");
   options.token_file = Variable("DRIVER_TOKEN_FILE");
+  options.rack = Variable("DRIVER_RACK");
   if (const std::string path = Variable("DRIVER_TOKEN_CALLBACK"); !path.empty()) {
     options.token_callback = [path] { return ReadToken(path); };
   }

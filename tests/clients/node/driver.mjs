@@ -9,9 +9,9 @@ import { connect, delay, inTrace, RejectError, RetryAfterError } from "flotilla-
 
 const [command, addresses, topic, ...rest] = process.argv.slice(2);
 const { FLOTILLA_CA: ca, FLOTILLA_CERT: cert, FLOTILLA_KEY: key, DRIVER_API_KEY: apiKey } = process.env;
-const { DRIVER_TOKEN_FILE: tokenFile, DRIVER_TOKEN_CALLBACK: callbackFile } = process.env;
+const { DRIVER_TOKEN_FILE: tokenFile, DRIVER_TOKEN_CALLBACK: callbackFile, DRIVER_RACK: rack } = process.env;
 const tokenCallback = callbackFile && (() => readFile(callbackFile, "utf8"));
-const client = connect(addresses, { ca, cert, key, apiKey, tokenFile, tokenCallback });
+const client = connect(addresses, { ca, cert, key, apiKey, tokenFile, tokenCallback, rack });
 
 const input = createInterface({ input: process.stdin })[Symbol.asyncIterator]();
 const say = (line) => process.stdout.write(`${line}\n`);

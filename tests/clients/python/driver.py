@@ -19,6 +19,7 @@ from google.protobuf import descriptor_pool
 VARIABLES = {"ca": "FLOTILLA_CA", "cert": "FLOTILLA_CERT", "key": "FLOTILLA_KEY", "api_key": "DRIVER_API_KEY"}
 OPTIONS = {option: os.environ.get(variable) for option, variable in VARIABLES.items()}
 OPTIONS["token_file"] = os.environ.get("DRIVER_TOKEN_FILE")
+OPTIONS["rack"] = os.environ.get("DRIVER_RACK")
 if "DRIVER_TOKEN_CALLBACK" in os.environ:
     OPTIONS["token_callback"] = pathlib.Path(os.environ["DRIVER_TOKEN_CALLBACK"]).read_text
 CODECS = {"none": "none", "any": "zstd"}

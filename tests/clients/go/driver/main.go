@@ -34,7 +34,7 @@ var (
 
 func main() {
 	options := &flotilla.Options{CA: os.Getenv("FLOTILLA_CA"), Cert: os.Getenv("FLOTILLA_CERT"), Key: os.Getenv("FLOTILLA_KEY"),
-		APIKey: os.Getenv("DRIVER_API_KEY"), TokenFile: os.Getenv("DRIVER_TOKEN_FILE")}
+		APIKey: os.Getenv("DRIVER_API_KEY"), TokenFile: os.Getenv("DRIVER_TOKEN_FILE"), Rack: os.Getenv("DRIVER_RACK")}
 	if path := os.Getenv("DRIVER_TOKEN_CALLBACK"); path != "" {
 		options.TokenCallback = func(context.Context) (string, error) {
 			text, err := os.ReadFile(path)

@@ -39,6 +39,9 @@ public record Driver(Flotilla client, String topic, List<String> arguments) {
     if (System.getenv("FLOTILLA_CERT") != null) {
       options.certificate(System.getenv("FLOTILLA_CERT"), System.getenv("FLOTILLA_KEY"));
     }
+    if (System.getenv("DRIVER_RACK") != null) {
+      options.rack(System.getenv("DRIVER_RACK"));
+    }
     if (System.getenv("DRIVER_API_KEY") != null) {
       options.apiKey(System.getenv("DRIVER_API_KEY"));
     }
