@@ -131,6 +131,12 @@ std::string ClusterView::ReplicaAddressFor(std::string_view topic, int32_t parti
   return leader;
 }
 
+std::string ClusterView::RackOf(const std::string& address) const {
+  const MutexLock lock(mutex_);
+  const auto known = racks_.find(address);
+  return known == racks_.end() ? std::string() : known->second;
+}
+
 const std::string* ClusterView::UsableAddress(int32_t node_id, NodeState worst) const {
   const auto node = nodes_.find(node_id);
   const bool trusted = node != nodes_.end() && (IsListed(bootstrap_, node->second) || IsListed(verified_, node->second));

@@ -59,6 +59,8 @@ class ClusterView {
   std::string AddressFor(std::string_view topic, int32_t partition) const;
   // Where to read the partition: a live replica in `rack`, the leader if that is one. Otherwise as AddressFor.
   std::string ReplicaAddressFor(std::string_view topic, int32_t partition, std::string_view rack) const;
+  // Of the node that advertises the address. Empty: it has none, or is not known.
+  std::string RackOf(const std::string& address) const;
   // All addresses, those that failed lately last. Begins with another one after each Avoid.
   std::vector<std::string> Addresses() const;
 

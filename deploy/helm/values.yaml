@@ -87,6 +87,8 @@ networkPolicy:
 zones:
   # The machine's label that becomes the rack of its pods. Reading it needs a ClusterRole. "": no racks.
   label: topology.kubernetes.io/zone
+  # Kafka clients bootstrap at a gateway of their zone, see only the gateways there, and read from a replica there. Needs Kubernetes 1.31.
+  localClients: false
   whenUnsatisfiable: ScheduleAnyway # or DoNotSchedule, which never puts too many pods into one zone
 
 tls:

@@ -36,6 +36,7 @@ RARE_METRICS = {
     "flotilla_partition_open_transactions": {"topic", "partition"},
     "flotilla_transaction_age_seconds": {"transactional_id", "group", "user"},
     "flotilla_transactions_aborted_total": {"reason"},
+    "flotilla_user_rack_bytes_total": {"user", "client_rack", "traffic", "rack"},
 }
 # Size, API key, version, correlation id, null client id.
 API_VERSIONS_REQUEST = struct.pack(">ihhih", 10, 18, 0, 1, -1)

@@ -51,5 +51,17 @@ class TourTest(ConsoleScene):
         self.assertEqual(self.committed("billing"), [0])
 
 
+class RacksTest(ConsoleScene):
+    def test_the_overview_shows_the_traffic_by_user_and_rack(self):
+        node = self.cluster.nodes[0]
+        node.stop()
+        node.configure({"node": {"rack": "a"}})
+        self.cluster.heal()
+        self.client.create_topic(self.topic, 1, 1)
+        self.client.write(self.topic, bytes(50_000))
+        self.client.fetch(self.topic, metadata=(("flotilla-rack", "<b>typo</b>"),))
+        self.open().see("Traffic between racks", "(nobody)", "Not set", "<b>typo</b>")
+
+
 if __name__ == "__main__":
     main()

@@ -160,6 +160,14 @@ class TemplatesTest(unittest.TestCase):
         self.assertNotRegex(json.dumps(node), "flotillad|Probe|preStop")
         self.assertIn({"name": "data", "mountPath": "/var/lib/flotilla"}, node["volumeMounts"])
 
+    def test_local_clients_bootstrap_in_their_zone_and_see_only_its_gateways(self):
+        for local in (False, True):
+            manifests = render(*ALL_PODS, f"zones.localClients={str(local).lower()}")
+            self.assertEqual(manifests["Service", "flotilla-gateway"]["spec"].get("trafficDistribution"), "PreferClose" if local else None)
+            scripts = {component: str(containers(pod)[-1].get("command")) for component, pod in pods(manifests).items()}
+            setting = '/zone/name)" --set kafka.own_rack_only=true'
+            self.assertEqual([component for component, script in scripts.items() if setting in script], ["gateway"] if local else [])
+
     def test_ipv6_addresses_reach_the_gateways_and_their_certificate(self):
         manifests = render("tls.source=cert-manager", ipv6=True, external={"addresses": ["[2001:db8::1]:9093"]},
                            gateway={"hosts": ["2001:db8::2"]})

@@ -22,6 +22,7 @@ constexpr Duration kReaderMaintenanceInterval = std::chrono::milliseconds(100);
 constexpr Duration kReaderRetryBackoff = std::chrono::milliseconds(200);
 constexpr Duration kReaderProbeAfterIdle = std::chrono::milliseconds(500);
 constexpr Duration kReaderProbeTimeout = std::chrono::seconds(10);
+constexpr Duration kReaderDiscoveryTimeout = std::chrono::seconds(2);
 constexpr int32_t kReaderProbeBytes = 64 << 10;
 // Subscriptions to one node that are not full. New cursors beyond that replace the smallest, so the others are not interrupted.
 constexpr size_t kReaderSubscriptionsPerNode = 4;
@@ -85,6 +86,9 @@ class FlotillaReader final : public Reader {
   explicit FlotillaReader(client::Client& client) : client_(client), calls_(client) {}
 
   void Open(CursorId id, const ReadFrom& from, int64_t offset) override {
+    // Until the nodes of the rack are known, a subscription would go to any.
+    const bool finds_rack = !client_.options().rack.empty() && !std::exchange(has_opened_, true);
+    if (finds_rack) (void)client_.RefreshTopic(from.topic.name, kReaderDiscoveryTimeout);
     Cursor& cursor = cursors_[id] = {.from = from, .offset = offset, .probe_at = client_.clock().Now() + kReaderProbeAfterIdle};
     // A subscription starts at the last record. If that was read but its append failed, the records from `offset` up to it would be
     // skipped as a gap.
@@ -392,6 +396,7 @@ class FlotillaReader final : public Reader {
   std::map<CursorId, Cursor> cursors_;
   std::map<CallId, Subscription> subscriptions_;
   std::map<CallId, std::vector<ProbedCursor>> probes_;
+  bool has_opened_ = false;
   MonotonicTime maintain_at_ = {};
   std::vector<ReadEvent> events_;
 };

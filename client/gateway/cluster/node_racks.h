@@ -45,18 +45,13 @@ class NodeRacks {
     return {.rack = node->rack(), .host = host};
   }
 
-  void CountProduced(const std::string& address, uint64_t bytes) { CounterOf(address, produced_) += bytes; }
-  void CountFetched(const std::string& address, uint64_t bytes) { CounterOf(address, fetched_) += bytes; }
+  // `rack` is the node's.
+  void CountProduced(std::string_view rack, uint64_t bytes) { (rack == own_rack_ ? produced_.local : produced_.remote) += bytes; }
+  void CountFetched(std::string_view rack, uint64_t bytes) { (rack == own_rack_ ? fetched_.local : fetched_.remote) += bytes; }
   const ByteCounts& produced() const { return produced_; }
   const ByteCounts& fetched() const { return fetched_; }
 
  private:
-  // An address that no node advertises has no rack.
-  std::atomic<uint64_t>& CounterOf(const std::string& address, ByteCounts& counts) const {
-    const auto node = std::ranges::find(nodes_, address, &v1::Node::client_address);
-    return (node == nodes_.end() ? own_rack_.empty() : node->rack() == own_rack_) ? counts.local : counts.remote;
-  }
-
   const std::string own_rack_;
   google::protobuf::RepeatedPtrField<v1::Node> nodes_;
   ByteCounts produced_;

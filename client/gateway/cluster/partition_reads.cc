@@ -139,7 +139,7 @@ class ConcurrentFetchCalls {
     const CallOptions options{.timeout = kFetchCallTimeout, .wait = call.limits.wait, .address = call.address};
     Caller& caller = caller_;
     const client::Result<Bytes> response = co_await cluster_.CallRaw(caller, request, options);
-    if (response.ok()) cluster_.nodes().racks().CountFetched(call.address, response->size());
+    if (response.ok()) cluster_.nodes().racks().CountFetched(cluster_.nodes().view().RackOf(call.address), response->size());
     client_.Note(response.error());
     client_.throttle_time = std::max(client_.throttle_time, caller.throttle_time);
     const client::Error error = response.ok() ? DecodeFetchResponse(*response, call.reads, hints_) : response.error();

@@ -196,7 +196,8 @@ Task<ProduceOutcome> ProduceStreams::Send(Caller& caller, std::string address, P
   const std::shared_ptr<NodeStream> stream = StreamTo(address, caller);
   const Task<ProduceOutcome> exchange = stream->Exchange(call, caller.stop, loop_.Now() + timeout);
   AddInFlight(address, call, 1);
-  for (const ProduceItem& item : call.items) nodes_.racks().CountProduced(address, item.content.size());
+  const std::string rack = nodes_.view().RackOf(address);
+  for (const ProduceItem& item : call.items) nodes_.racks().CountProduced(rack, item.content.size());
   ProduceOutcome outcome = co_await exchange;
   AddInFlight(address, call, -1);
   call_ended_.NotifyAll();

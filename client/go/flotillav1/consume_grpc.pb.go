@@ -42,6 +42,9 @@ const (
 //
 // To resume, start at the `next_offset` of the last message that was dealt with.
 //
+// With the gRPC metadata "flotilla-rack: RACK", an in-sync follower in the rack of the called node serves the records.
+// `high_watermark` and `log_start_offset` may then be two seconds old. Errors, `caught_up` and `until_end` are the same.
+//
 // In a topic with the setting `transactions`, reads stop at the last stable offset by default (IsolationLevel). `caught_up`
 // and `until_end` still refer to the high watermark, so a reader that reads to the end waits for open transactions. If
 // transactions always overlap, `caught_up` may never come; `until_end` always ends.
@@ -179,6 +182,9 @@ func (c *consumeServiceClient) Scan(ctx context.Context, in *ScanRequest, opts .
 //	    for i, record in enumerate(batch.records.records): ...     # its offset: batch.base_offset + i
 //
 // To resume, start at the `next_offset` of the last message that was dealt with.
+//
+// With the gRPC metadata "flotilla-rack: RACK", an in-sync follower in the rack of the called node serves the records.
+// `high_watermark` and `log_start_offset` may then be two seconds old. Errors, `caught_up` and `until_end` are the same.
 //
 // In a topic with the setting `transactions`, reads stop at the last stable offset by default (IsolationLevel). `caught_up`
 // and `until_end` still refer to the high watermark, so a reader that reads to the end waits for open transactions. If

@@ -3209,7 +3209,7 @@ type ConsumeStart struct {
 	AcceptedCodecs []Codec `protobuf:"varint,8,rep,packed,name=accepted_codecs,json=acceptedCodecs,proto3,enum=flotilla.v1.Codec" json:"accepted_codecs,omitempty"`
 	// What the client can receive in one message, bytes, as in FetchRequest.
 	ReceiveBytesMax int32 `protobuf:"varint,9,opt,name=receive_bytes_max,json=receiveBytesMax,proto3" json:"receive_bytes_max,omitempty"`
-	// As PollRequest.rack. Open the stream at a node of that rack.
+	// As PollRequest.rack. Open the stream at a node of that rack: a follower there may serve the records.
 	Rack string `protobuf:"bytes,10,opt,name=rack,proto3" json:"rack,omitempty"`
 	// As FetchRequest.brief_batches.
 	BriefBatches  bool `protobuf:"varint,11,opt,name=brief_batches,json=briefBatches,proto3" json:"brief_batches,omitempty"`

@@ -3,6 +3,10 @@ apiVersion: v1
 kind: Service
 metadata: {{- include "flotilla.metadata" (list . "gateway" "-gateway") | nindent 2 }}
 spec:
+  {{- if .Values.zones.localClients }}
+  {{- if not .Values.zones.label }}{{ fail "zones.localClients needs zones.label" }}{{ end }}
+  trafficDistribution: PreferClose
+  {{- end }}
   selector: {{- include "flotilla.selector" (list . "gateway") | nindent 4 }}
   ports:
     - {name: kafka, port: 9092}
@@ -74,6 +78,7 @@ spec:
                 --http {{ include "flotilla.listen" (list $ 9653) | quote }}
               {{- end }}
               [ ! -e /zone/name ] || set -- "$@" --set "kafka.rack=$(cat /zone/name)"
+              {{- if and $.Values.zones.localClients (eq $component "gateway") }} --set kafka.own_rack_only=true{{ end }}
               exec flotilla-gateway --config /etc/flotilla/gateway.yaml "$@"
             - sh
           {{- if eq $component "external" }}

@@ -7,7 +7,7 @@ import confluent_kafka
 from gateway_scene import GatewayCluster
 from kafka_wire import Api, KafkaConnection, array, int8, int32, int64, string
 from nodes import PATIENCE_S, wait_until
-from scene import long_scene, main
+from scene import main
 from secured import run_cli, said
 
 RACKS = "abc"
@@ -92,24 +92,14 @@ class RacksTest(unittest.TestCase):
         self.assertEqual(len(self.fetch_with_rack(self.gateways[2], "")[1]) // 1000, 100)
         self.assertEqual(rack_bytes(self.gateways, "flotilla_gateway_rack_bytes_total", "fetch")[1], 0)
 
-    @long_scene
-    def test_a_consumer_returns_to_its_rack_after_its_gateway_has_restarted(self):
+    def test_a_consumer_is_redirected_only_while_its_gateway_lives(self):
         self.flotilla("topic", "create", "orders", "-p", 1, "--set", "leader_racks=a")
-        consumer = confluent_kafka.Consumer({"bootstrap.servers": self.gateways[0].address, "group.id": "readers", "client.rack": "b"})
-        self.addCleanup(consumer.close)
-        consumer.assign([confluent_kafka.TopicPartition("orders", 0, 0)])
-
-        def is_read_through(gateway):
-            before = rack_bytes([gateway], "flotilla_gateway_rack_bytes_total", "fetch")[0]
-            offset = self.cluster.nodes[0].client.write("orders", bytes(10_000)).placements[0].base_offset
-            self.assertEqual(consumer.poll(PATIENCE_S).offset(), offset)
-            return rack_bytes([gateway], "flotilla_gateway_rack_bytes_total", "fetch")[0] >= before + 10_000
-
-        wait_until("it reads in its rack", lambda: is_read_through(self.gateways[1]))
-        self.gateways[1].kill()
-        wait_until("it reads at the leader", lambda: is_read_through(self.gateways[0]))
-        self.gateways[1].start()
-        wait_until("it reads in its rack again", lambda: is_read_through(self.gateways[1]))
+        self.cluster.nodes[0].client.write("orders", b"record")
+        a, b, _ = self.gateways
+        b.kill()
+        wait_until("the leader serves it", lambda: self.fetch_with_rack(a, "b")[1].count(b"record"))
+        b.start()
+        wait_until("it is sent to its rack again", lambda: self.fetch_with_rack(a, "b") == (b.broker_id, b""))
 
     def test_with_own_rack_only_a_client_is_sent_only_to_the_gateways_of_its_rack(self):
         self.flotilla("topic", "create", "orders", "-p", 3)

@@ -34,6 +34,18 @@ export interface ClusterNode {
   diskFreeBytes: Int64;
 }
 
+export interface RackTraffic {
+  user: string;
+  clientRack: string;
+  localSizeBytes: Int64;
+  remoteSizeBytes: Int64;
+  unknownSizeBytes: Int64;
+}
+
+export async function getRackTraffic(signal: AbortSignal): Promise<RackTraffic[]> {
+  return (await read<{ clients: RackTraffic[] }>("ClusterService/GetRackTraffic", {}, signal)).clients;
+}
+
 export function getHealth(signal: AbortSignal): Promise<Health> {
   return read("ClusterService/GetHealth", {}, signal);
 }

@@ -11,6 +11,7 @@ import { href } from "../../lib/route";
 import { HealthSummary } from "./HealthSummary";
 import { LaggingGroups } from "./LaggingGroups";
 import { NodeTable } from "./NodeTable";
+import { RackTrafficCard } from "./RackTrafficCard";
 import { TrafficCharts } from "./TrafficCharts";
 
 export function OverviewPage() {
@@ -80,6 +81,7 @@ export function OverviewPage() {
           <Loaded query={groups}>{(data) => <LaggingGroups groups={data} />}</Loaded>
         </Card>
       </div>
+      {nodes.data?.some((node) => node.rack) && <RackTrafficCard />}
     </Page>
   );
 }
