@@ -10,6 +10,9 @@
 namespace flotilla::raft {
 namespace {
 
+// A follower's entries are cached as a leader's for this long after a read: an hour, in ticks of 50 ms.
+constexpr Tick kReadersTicks = 72'000;
+
 Status DamagedRows(GroupId group, LogIndex applied, const storage::LogBounds& bounds) {
   return Status(Reason::kDataLoss, "the rows of group " + std::to_string(group.value()) + " reflect index " +
                                        std::to_string(applied.value()) + ", its log holds (" +
@@ -112,6 +115,7 @@ Status Group::ReadIndex(uint64_t token, ReadSink& sink) {
   CatchUp();
   FLOTILLA_RETURN_IF_ERROR(core_.ReadIndex(reads_.next_id()));
   reads_.Add(token, sink);
+  readers_until_ = node_.now + kReadersTicks;
   return {};
 }
 

@@ -196,6 +196,7 @@ class Group final : public Timer, public HeartbeatMember {
   std::vector<storage::StateWrite> rows_;
   size_t rows_bytes_ = 0;
   Tick rows_due_ = kNever;
+  Tick readers_until_ = 0;
 
   LogIndex applied_;  // by the state machine
   LogIndex apply_target_;

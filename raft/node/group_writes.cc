@@ -16,7 +16,7 @@ void Group::Append(AppendTask task) {
   write.task.replace_log = task.replace_log;
   write.task.entries = std::exchange(task.entries, {});
   write.task.hard_state = task.hard_state;
-  write.task.leads = core_.role() == Role::kLeader;
+  write.task.has_readers = core_.role() == Role::kLeader || node_.now < readers_until_;
   if (task.snapshot) write.task.drop_snapshots = Superseded(task);
   const bool brings_data = std::any_of(write.task.entries.begin(), write.task.entries.end(),
                                        [](const storage::Entry& entry) { return entry.header.kind == storage::EntryKind::kData; });

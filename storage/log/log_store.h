@@ -105,8 +105,8 @@ struct WriteTask {
   std::vector<uint64_t> drop_snapshots;
   // Deletes everything of the group, its rows and chunks too.
   bool destroy = false;
-  // A hint: this replica leads, so consumers may read the entries from it.
-  bool leads = false;
+  // A hint: this replica leads or has served reads lately, so consumers may read the entries from it.
+  bool has_readers = false;
 
   size_t bytes() const;
   // Whether nothing would be written: such a task completes in its turn and costs no sync.

@@ -11,11 +11,11 @@ TailCache::Run TailCache::RunOf(std::span<const Entry> entries) {
   return run;
 }
 
-void TailCache::Add(const Run& run, bool of_leader) {
+void TailCache::Add(const Run& run, bool has_readers) {
   payload_bytes_ += static_cast<int64_t>(run.payload_bytes);
   {
     const MutexLock lock(mutex_);
-    Queue& queue = of_leader ? leaders_ : followers_;
+    Queue& queue = has_readers ? read_ : unread_;
     queue.runs.push_back(run);
     queue.bytes += run.bytes;
   }
@@ -32,7 +32,7 @@ void TailCache::Resize(size_t bytes_max) {
 
 size_t TailCache::bytes() const {
   const MutexLock lock(mutex_);
-  return leaders_.bytes + followers_.bytes;
+  return read_.bytes + unread_.bytes;
 }
 
 // One run at a time, so that the writer never waits for a whole resize.
@@ -44,9 +44,9 @@ void TailCache::EvictExcess() {
 
 std::optional<TailCache::Run> TailCache::TakeExcess() {
   const MutexLock lock(mutex_);
-  const bool followers_exceed = followers_.bytes > std::min(bytes_max_ / 2, kFollowerBytesMax);
-  if (!followers_exceed && leaders_.bytes + followers_.bytes <= bytes_max_) return std::nullopt;
-  Queue& queue = followers_exceed ? followers_ : leaders_;
+  const bool unread_exceed = unread_.bytes > std::min(bytes_max_ / 2, kFollowerBytesMax);
+  if (!unread_exceed && read_.bytes + unread_.bytes <= bytes_max_) return std::nullopt;
+  Queue& queue = unread_exceed ? unread_ : read_;
   const Run run = queue.runs.front();
   queue.runs.pop_front();
   queue.bytes -= run.bytes;

@@ -1,6 +1,6 @@
 // Keeps the tails of all groups within one size, by evicting the oldest entries first. Any thread.
 //
-// Consumers read from the leader, so the entries of followers get only a small share. It serves a replica that becomes the leader.
+// The entries of followers without readers get only a small share. It serves a replica that becomes the leader.
 #pragma once
 
 #include <algorithm>
@@ -38,7 +38,7 @@ class TailCache {
   static Run RunOf(std::span<const Entry> entries);
 
   // `run` has just been added to its group's tail.
-  void Add(const Run& run, bool of_leader) FLOTILLA_EXCLUDES(mutex_);
+  void Add(const Run& run, bool has_readers) FLOTILLA_EXCLUDES(mutex_);
   // A trim, an overwrite or the destruction of a group has removed these from its tail.
   void Removed(size_t payload_bytes) { payload_bytes_ -= static_cast<int64_t>(payload_bytes); }
   void Resize(size_t bytes_max) FLOTILLA_EXCLUDES(mutex_);
@@ -61,8 +61,8 @@ class TailCache {
   std::atomic<int64_t> payload_bytes_ = 0;
   mutable Mutex mutex_;
   size_t bytes_max_ FLOTILLA_GUARDED_BY(mutex_);
-  Queue leaders_ FLOTILLA_GUARDED_BY(mutex_);
-  Queue followers_ FLOTILLA_GUARDED_BY(mutex_);
+  Queue read_ FLOTILLA_GUARDED_BY(mutex_);
+  Queue unread_ FLOTILLA_GUARDED_BY(mutex_);
 };
 
 }  // namespace flotilla::storage

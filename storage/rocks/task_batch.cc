@@ -164,7 +164,7 @@ void TaskBatch::PutEntries(const WriteTask& task, GroupDraft* draft) {
     draft->appended.push_back(entry);
   }
   entries_ += task.entries.size();
-  draft->leads = task.leads;
+  draft->has_readers = task.has_readers;
 }
 
 std::optional<BatchMark> TaskBatch::MarkOf(const Entry& entry, uint32_t family) const {

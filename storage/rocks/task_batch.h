@@ -52,7 +52,7 @@ struct GroupDraft {
   GroupPlace place_before;
   LogIndex tail_cut = LogIndex{UINT64_MAX};
   std::vector<Entry> appended;           // the log's end, from this batch
-  bool leads = false;                    // when it appended
+  bool has_readers = false;              // when it appended
   bool removes = false;                  // entries that readers could have seen are gone
   bool deletes_rows = false;             // by this batch. Those of a trim go after it is published.
   std::optional<uint32_t> destroyed_in;  // the family that has files of a former life of it

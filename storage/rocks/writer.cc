@@ -241,7 +241,7 @@ void Writer::PublishGroup(GroupId id, GroupDraft* draft) {
                                  .appended = std::move(draft->appended),
                                  .removes = draft->removes}));
   if (made_anew) parts_.table.Insert(id, group);
-  if (run) tails_.Add(*run, draft->leads);
+  if (run) tails_.Add(*run, draft->has_readers);
 }
 
 void Writer::ScheduleReclaim(GroupId id, const GroupDraft& draft) {

@@ -39,11 +39,18 @@ def end_to_end_ms(cluster: Any, rate: int, seconds: int, at_follower: bool) -> f
 
 
 def busiest_node_cpu_s(cluster: Any, round_number: int, at_follower: bool) -> float:
-    before = [cpu_seconds(node.process.pid) for node in cluster.nodes]
-    groups = [f"perf consume backlog --group {rack}-{round_number}-{at_follower} --rack {rack if at_follower else 'a'}" for rack in RACKS]
-    for consumer in [start_cli(cluster, f"{group} --count {BACKLOG_RECORDS}") for group in groups]:
-        result_of(consumer)
-    return max(cpu_seconds(node.process.pid) - start for node, start in zip(cluster.nodes, before))
+    """Three groups have read a first record, and then catch up with a backlog."""
+    topic = f"backlog-{round_number}-{at_follower}"
+    cluster.nodes[0].client.create_topic(topic, config={"leader_racks": "a"})
+    groups = [f"perf consume {topic} --group {topic}-{rack} --rack {rack if at_follower else 'a'}" for rack in RACKS]
+    for count in (1, BACKLOG_RECORDS):
+        result_of(start_cli(cluster, f"perf produce {topic} --count {count}"))
+        before = [cpu_seconds(node.process.pid) for node in cluster.nodes]
+        for consumer in [start_cli(cluster, group) for group in groups]:
+            result_of(consumer)
+    busiest = max(cpu_seconds(node.process.pid) - start for node, start in zip(cluster.nodes, before))
+    subprocess.run([os.environ["FLOTILLA"], "-b", cluster.addresses(), "topic", "delete", topic, "--now", "--yes", "--quiet"], check=True)
+    return busiest
 
 
 def main() -> None:
@@ -59,9 +66,7 @@ def main() -> None:
     for node, rack in zip(cluster.nodes, RACKS):
         node.configure({"node": {"rack": rack}})
     with cluster:
-        for topic in ("live", "backlog"):
-            cluster.nodes[0].client.create_topic(topic, config={"leader_racks": "a"})
-        result_of(start_cli(cluster, f"perf produce backlog --count {BACKLOG_RECORDS}"))
+        cluster.nodes[0].client.create_topic("live", config={"leader_racks": "a"})
         rows = {"end to end at 1,000/s, p50, ms": lambda _, follower: end_to_end_ms(cluster, 1000, 4, follower),
                 "end to end at 1/s, p50, ms": lambda _, follower: end_to_end_ms(cluster, 1, 15, follower),
                 "three groups read 500 MB each, CPU of the busiest node, s": lambda n, follower: busiest_node_cpu_s(cluster, n, follower)}

@@ -16,6 +16,7 @@ broker_seeds=${MUTANT_BROKER_SEEDS:-1..1000}
 transaction_seeds=${MUTANT_TRANSACTION_SEEDS:-70000001..70000300}
 queue_seeds=${MUTANT_QUEUE_SEEDS:-90000001..90000200}
 tier_seeds=${MUTANT_TIER_SEEDS:-110000001..110000200}
+rack_seeds=${MUTANT_RACK_SEEDS:-140000001..140000300}
 volume_seeds=${MUTANT_VOLUME_SEEDS:-120000001..120001000}
 limit_seconds=${MUTANT_LIMIT_SECONDS:-900}
 
@@ -83,6 +84,7 @@ probe() {
     transactionsim) run_broker_sim "$transaction_seeds" ;;
     queuesim) run_broker_sim "$queue_seeds" ;;
     tiersim) run_broker_sim "$tier_seeds" ;;
+    racksim) run_broker_sim "$rack_seeds" ;;
     volumesim) run_broker_sim "$volume_seeds" ;;
     conformance:*) run_conformance "${1#*:}" ;;
     *:*)
@@ -97,7 +99,7 @@ targets_of() { # probe...
     case $one in
       scenarios) echo raft_scenarios ;;
       sim) echo flotilla-sim ;;
-      brokersim | transactionsim | queuesim | tiersim | volumesim) echo flotilla-broker-sim ;;
+      brokersim | transactionsim | queuesim | tiersim | racksim | volumesim) echo flotilla-broker-sim ;;
       conformance:*) echo flotillad flotilla_cli flotilla_python_stubs ;;
       *) echo "${one%:*}" ;;
     esac

@@ -106,7 +106,7 @@ class TailCacheTest : public RocksStoreTest {
   void Append(EntryMaker& make, int entries, bool leads) {
     for (int i = 0; i < entries; ++i) {
       const Entry entry = make.Data(std::string(kEntryBytes - TailCache::kEntryCostBytes, 'x'));
-      ASSERT_TRUE(Write({.group = entry.header.group, .entries = {entry}, .leads = leads}).ok());
+      ASSERT_TRUE(Write({.group = entry.header.group, .entries = {entry}, .has_readers = leads}).ok());
     }
   }
   // Which of the group's entries are cached: "..##" for the last two of four.
@@ -323,9 +323,9 @@ TEST_F(RocksStoreTest, TheGroupWrittenLongestAgoLosesItsTailFirst) {
   Create(kOther);
   EntryMaker old(kGroup);
   EntryMaker young(kOther);
-  ASSERT_TRUE(Write({.group = kGroup, .entries = {old.Data(std::string(40'000, 'x'))}, .leads = true}).ok());
+  ASSERT_TRUE(Write({.group = kGroup, .entries = {old.Data(std::string(40'000, 'x'))}, .has_readers = true}).ok());
   ASSERT_TRUE(store_->ReadCached(kGroup, LogIndex{1}, LogIndex{2}, {}).has_value());
-  ASSERT_TRUE(Write({.group = kOther, .entries = {young.Data(std::string(40'000, 'x'))}, .leads = true}).ok());
+  ASSERT_TRUE(Write({.group = kOther, .entries = {young.Data(std::string(40'000, 'x'))}, .has_readers = true}).ok());
   EXPECT_FALSE(store_->ReadCached(kGroup, LogIndex{1}, LogIndex{2}, {}).has_value());
   EXPECT_TRUE(store_->ReadCached(kOther, LogIndex{1}, LogIndex{2}, {}).has_value());
   EXPECT_TRUE(store_->Read(kGroup, LogIndex{1}, LogIndex{2}, {}).ok());
