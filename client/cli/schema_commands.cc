@@ -88,6 +88,12 @@ struct SchemaCommand {
     return schemas::JsonText(body);
   }
 
+  static std::vector<std::string> MessagesOf(const Json& reply) {
+    std::vector<std::string> lines;
+    for (const Json& message : schemas::ArrayOf(reply, "messages")) lines.push_back(Shown(message));
+    return lines;
+  }
+
   void Warn(const Json& reply) const {
     for (const Json& warning : schemas::ArrayOf(reply, "warnings")) session.Prompt("warning: " + Shown(warning));
   }
@@ -100,14 +106,16 @@ struct SchemaCommand {
     return reply.contains("version") ? reply : Call({.method = "POST", .path = {"subjects", subject}, .body = body});
   }
 
-  // By name. The version is 0 while the file's own imports are being added.
-  using Imports = std::map<std::string, schemas::Reference>;
+  struct Imports {
+    std::map<std::string, schemas::Reference> references;  // by name; the version is 0 while the file's own imports are being added
+    Json drafts = Json::object();                          // the bodies of those that are not registered, by subject
+  };
 
   // As Confluent's serializers do, it keeps each imported file in a subject with the import's name.
   client::Error AddImports(const std::string& path, bool registers, Imports& imports, schemas::Source& source) const {
     for (const std::string& name : schemas::ProtobufImports(source.text)) {
       if (std::ranges::count(source.references, name, &schemas::Reference::name) > 0) continue;
-      const auto [known, is_new] = imports.try_emplace(name, schemas::Reference{.name = name, .subject = name});
+      const auto [known, is_new] = imports.references.try_emplace(name, schemas::Reference{.name = name, .subject = name});
       const std::string where = "the import " + schemas::Quoted(name);
       if (!is_new && known->second.version == 0) return schemas::kInvalidSchema(where + " is part of a cycle");
       if (is_new) {
@@ -118,16 +126,21 @@ struct SchemaCommand {
         if (client::Error error = AddImports(file, registers, imports, *imported); !error.ok()) return error;
         const std::string body = BodyOf(*imported);
         const auto found = registers ? AddToSubject(name, body) : Call({.method = "POST", .path = {"subjects", name}, .body = body});
-        if (!found.ok()) return found.error().Prefixed(registers ? where : where + " must be registered first");
-        known->second.version = static_cast<int32_t>(schemas::IntegerOf(*found, "version").value_or(-1));
-        session.Say(where + " is version " + std::to_string(known->second.version) + " of the subject with its name");
+        // The registry cannot look up a file that imports a draft.
+        const bool is_draft =
+            !registers && !found.ok() && (found.error().code() == client::ErrorCode::kNotFound || !imports.drafts.empty());
+        if (!found.ok() && !is_draft) return found.error().Prefixed(where);
+        if (is_draft) imports.drafts[name] = schemas::SourceToJson(*imported);
+        known->second.version =
+            is_draft ? schemas::kDraftVersion : static_cast<int32_t>(schemas::IntegerOf(*found, "version").value_or(-1));
+        if (registers) session.Say(where + " is version " + std::to_string(known->second.version) + " of the subject with its name");
       }
       source.references.push_back(known->second);
     }
     return {};
   }
 
-  client::Result<std::string> SchemaBody(bool registers_imports) const {
+  client::Result<schemas::Source> ReadSource() const {
     FLOTILLA_ASSIGN_OR_RETURN_ERROR(schemas::Source source, ReadSchemaFile(session, arguments.file, arguments.type));
     for (const std::string& text : arguments.references) {
       const size_t equals = text.find('=');
@@ -139,19 +152,48 @@ struct SchemaCommand {
       const std::string subject = text.substr(equals + 1, number ? colon - equals - 1 : std::string::npos);
       source.references.push_back({.name = text.substr(0, equals), .subject = subject, .version = number.value_or(-1)});
     }
+    return source;
+  }
+
+  // Adds the references to the imports of a .proto file, and returns the drafts among them.
+  client::Result<Json> ResolveImports(bool registers, schemas::Source& source) const {
     Imports imports;
-    for (const schemas::Reference& reference : source.references) imports.emplace(reference.name, reference);
-    const client::Error error =
-        source.format == schemas::Format::kProtobuf ? AddImports(arguments.file, registers_imports, imports, source) : client::Error();
-    if (!error.ok()) return error;
-    return BodyOf(source);
+    for (const schemas::Reference& reference : source.references) imports.references.emplace(reference.name, reference);
+    if (source.format != schemas::Format::kProtobuf) return imports.drafts;
+    if (client::Error error = AddImports(arguments.file, registers, imports, source); !error.ok()) return error;
+    return imports.drafts;
+  }
+
+  // The reply of the first compatibility check that fails: of each new import with its subject, and then of the schema.
+  client::Result<Json> CheckWithDrafts(const schemas::Source& source, const Json& drafts) const {
+    const auto check = [&](std::vector<std::string> path, Json body) {
+      if (!drafts.empty()) body["drafts"] = drafts;
+      path.insert(path.begin(), {"compatibility", "subjects"});
+      return Call({.method = "POST", .path = path, .parameters = {{"verbose", "true"}}, .body = schemas::JsonText(body)});
+    };
+    for (const auto& [name, draft] : drafts.items()) {
+      FLOTILLA_ASSIGN_OR_RETURN_ERROR(Json reply, check({name, "versions"}, draft));
+      for (Json& message : reply["messages"]) message = "the import " + schemas::Quoted(name) + ": " + Shown(message);
+      if (schemas::MemberOf(reply, "is_compatible") != true) return reply;
+    }
+    std::vector<std::string> path = {arguments.subject, "versions"};
+    if (!arguments.version.empty()) path.push_back(arguments.version);
+    return check(path, *schemas::ParseJson(BodyOf(source)));
   }
 
   client::Error Register() const {
     if (TrimSpace(arguments.subject) != arguments.subject)
       return schemas::kInvalidSubject("the subject " + schemas::Quoted(arguments.subject) + " begins or ends with a space");
-    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::string body, SchemaBody(/*registers_imports=*/true));
-    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const Json reply, AddToSubject(arguments.subject, body));
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(schemas::Source source, ReadSource());
+    schemas::Source checked = source;
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const Json drafts, ResolveImports(/*registers=*/false, checked));
+    // A schema that would be refused must not leave its imports behind. Other registries know no drafts, and give no verdict.
+    const client::Result<Json> verdict = drafts.empty() ? Json() : CheckWithDrafts(checked, drafts);
+    if (verdict.ok() && schemas::MemberOf(*verdict, "is_compatible") == false) {
+      return schemas::kIncompatibleSchema("nothing was registered: " + JoinText(MessagesOf(*verdict), "; "));
+    }
+    if (client::Error error = ResolveImports(/*registers=*/true, source).error(); !error.ok()) return error;
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const Json reply, AddToSubject(arguments.subject, BodyOf(source)));
     const Json result = {
         {"subject", arguments.subject}, {"version", schemas::MemberOf(reply, "version")}, {"id", schemas::MemberOf(reply, "id")}};
     Print(result, "version " + Shown(result["version"]) + " of " + Shown(arguments.subject) + " has the id " + Shown(result["id"]));
@@ -159,19 +201,15 @@ struct SchemaCommand {
   }
 
   client::Error Check() const {
-    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::string body, SchemaBody(/*registers_imports=*/false));
-    std::vector<std::string> path = {"compatibility", "subjects", arguments.subject, "versions"};
-    if (!arguments.version.empty()) path.push_back(arguments.version);
-    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const Json reply,
-                                    Call({.method = "POST", .path = path, .parameters = {{"verbose", "true"}}, .body = body}));
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(schemas::Source source, ReadSource());
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const Json drafts, ResolveImports(/*registers=*/false, source));
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const Json reply, CheckWithDrafts(source, drafts));
     Warn(reply);
     const bool compatible = schemas::MemberOf(reply, "is_compatible") == true;
     const bool is_first =
         compatible && Call({.path = {"subjects", arguments.subject, "versions"}}).error().code() == client::ErrorCode::kNotFound;
-    std::vector<std::string> lines;
-    for (const Json& message : schemas::ArrayOf(reply, "messages")) lines.push_back(Shown(message));
     Print({{"compatible", compatible}, {"first_version", is_first}, {"problems", schemas::ArrayOf(reply, "messages")}},
-          !compatible ? JoinText(lines, "\n")
+          !compatible ? JoinText(MessagesOf(reply), "\n")
           : is_first  ? "valid; the subject has no version to compare it with"
                       : "compatible");
     return compatible ? client::Error()

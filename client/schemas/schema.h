@@ -33,6 +33,8 @@ struct Reference {
   std::string subject;
   int32_t version = 0;
 };
+// In a compatibility check: the version of a referenced schema that comes with the request.
+inline constexpr int32_t kDraftVersion = INT32_MAX;
 
 struct Source {
   bool operator==(const Source&) const = default;

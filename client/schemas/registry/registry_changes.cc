@@ -25,8 +25,18 @@ struct Candidate {
 
 bool Normalizes(const ApiCall& call) { return call.Flag("normalize") || call.EffectiveSetting(Setting::kNormalize) == "true"; }
 
+// The caller must be allowed to see what a draft refers to, as for the candidate itself.
+client::Result<Source> DraftOf(const ApiCall& call, const Json& draft) {
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(Source source, SourceFromJson(draft));
+  for (const Reference& reference : source.references) {
+    if (client::Error error = call.Need(Right::kSee, reference.subject); !error.ok()) return error;
+  }
+  return source;
+}
+
 // `with_maps`: as Description::text_with_maps. A serializer that normalizes writes those message indexes.
-client::Result<Candidate> ParseCandidate(const ApiCall& call, bool with_deleted, bool with_maps = false) {
+// `with_drafts`: the body's member "drafts" has, by subject, referenced schemas that are not registered yet.
+client::Result<Candidate> ParseCandidate(const ApiCall& call, bool with_deleted, bool with_maps = false, bool with_drafts = false) {
   Candidate candidate;
   FLOTILLA_ASSIGN_OR_RETURN_ERROR(candidate.body, call.Body());
   FLOTILLA_ASSIGN_OR_RETURN_ERROR(candidate.source, SourceFromJson(candidate.body));
@@ -40,6 +50,8 @@ client::Result<Candidate> ParseCandidate(const ApiCall& call, bool with_deleted,
   }
   if (!denial.ok()) return denial;
   const auto fetch = [&](const Reference& reference) -> client::Result<Source> {
+    const Json& draft = MemberOf(MemberOf(candidate.body, "drafts"), reference.subject);
+    if (with_drafts && reference.version == kDraftVersion) return DraftOf(call, draft);
     FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto found, find(reference));
     return found.version->schema->source;
   };
@@ -270,7 +282,8 @@ ApiResult RegisterSchema(const ApiCall& call) {
 }
 
 ApiResult TestCompatibility(const ApiCall& call) {
-  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const Candidate candidate, ParseCandidate(call, /*with_deleted=*/false));
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const Candidate candidate,
+                                  ParseCandidate(call, /*with_deleted=*/false, /*with_maps=*/false, /*with_drafts=*/true));
   CompatibilityCheck check(call, *candidate.schema);
   const bool is_registered = FindSame(call, candidate, /*with_deleted=*/false).version != nullptr;
   if (const std::string& flaw = candidate.schema->description().flaw; !is_registered && !flaw.empty()) return kInvalidSchema(flaw);

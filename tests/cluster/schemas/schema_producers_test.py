@@ -11,6 +11,7 @@ from kafka_wire import int32
 from nodes import wait_until
 from scene import main
 from schema_scene import ORDER, ORDER_FIELDS, SchemaScene, avro, avro_order, framed, json_lines, json_schema, protobuf
+from secured import run_cli
 
 POLICY_VIOLATION, INVALID_RECORD = 44, 87
 
@@ -157,6 +158,8 @@ class SchemaProducersTest(SchemaScene):
         order = self.write_file("shop/order.proto", 'syntax = "proto3"; import "shop/line.proto"; import "shop/money.proto"; '
                                                     "message Order { repeated Line lines = 1; Money total = 2; }")
         self.create_topic()
+        self.assertIn("valid; the subject has no version", self.flotilla("schema", "check", self.subject, order))
+        self.assertNotIn("shop/money.proto", self.ask("GET", "/subjects"))
         for _ in range(2):
             self.assertIn("version 1 of", self.flotilla("schema", "register", self.subject, order))
         self.assertEqual(self.flotilla("schema", "check", self.subject, order), "compatible\n")
@@ -164,6 +167,21 @@ class SchemaProducersTest(SchemaScene):
         value = {"lines": [{"price": {"cents": "5"}}]}
         self.ok(self.post(json.dumps(value), f"subject={self.subject}"))
         self.assertEqual(self.values("decode=true"), [value])
+
+    def test_changed_imports_are_checked_and_a_refused_schema_leaves_none_behind(self):
+        def attempt(verb, price_fields, sale_fields):
+            self.write_file("price.proto", f'syntax = "proto3"; message Price {{ {price_fields} }}')
+            sale = self.write_file("sale.proto", f'syntax = "proto3"; import "price.proto"; message Sale {{ {sale_fields} }}')
+            done = run_cli("-b", self.cluster.addresses(), "schema", verb, self.subject, sale)
+            return done.returncode, done.stdout + done.stderr
+
+        self.assertEqual(attempt("register", "int64 cents = 1;", "Price price = 1;")[0], 0)
+        self.assertEqual(attempt("check", "int64 cents = 1; string unit = 2;", "Price price = 1;"), (0, "compatible\n"))
+        for verb in ("check", "register"):
+            status, text = attempt(verb, "string cents = 1;", "Price price = 1;")
+            self.assertEqual((status, "'price.proto': the new schema cannot read version 1" in text), (5, True), text)
+            self.assertEqual(attempt(verb, "int64 cents = 1; string unit = 2;", "int32 price = 1;")[0], 5)
+        self.assertEqual(self.ask("GET", "/subjects/price.proto/versions"), [1])
 
     def test_a_pattern_that_cannot_be_checked_is_reported(self):
         self.create_topic(config={"schema_validation": "payload"})
