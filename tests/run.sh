@@ -17,7 +17,7 @@ usage: tests/run.sh [--label SET] [--jobs N] [--seed N] [--slice N]
                   crash    processes that are killed while they write
                   clients  the client packages as users install them, where their tools are (needs their registries)
                   kafka    Connect, Debezium, Streams and Flink through the gateway, where Java and Maven are (needs Maven's registry)
-                  torture  real nodes, killed, frozen, cut off and filled up for 20 minutes (links and disks only as root)
+                  torture  real nodes, killed, frozen, cut off and filled up (links and disks only as root), and a soak: 2 hours
                   abuse    real nodes and clients that want too much, take too long, or mean harm
                   deploy   three machines with systemd, as containers: the package, power cuts, full disks (root)
                   upgrade  rolling upgrades by package from the released commits, which it builds first (root)
@@ -186,7 +186,7 @@ run_slice() {
     2) count_set scenes --tests-information 1,,2 ;;
     3) FLOTILLA_SIM_MINUTES=2 count_set sim; count_set upgrade ;;
     4) count_set clients --label-exclude 'conformance|lint|oidc' ;; # CI runs those
-    5) FLOTILLA_TORTURE_MINUTES=12 count_set torture; count_set crash ;;
+    5) FLOTILLA_TORTURE_MINUTES=8 FLOTILLA_SOAK_MINUTES=5 count_set torture; count_set crash ;;
     6) count_set tsan ;;
     7) count_set scenes --tests-information 2,,2 ;;
     8) count_set kafka ;;

@@ -87,7 +87,7 @@ class ClusterView {
   const std::vector<std::string> bootstrap_;
   const std::string rack_;
   mutable Mutex mutex_;
-  std::map<int32_t, std::string> nodes_ FLOTILLA_GUARDED_BY(mutex_);  // client addresses
+  std::map<int32_t, std::string> nodes_ FLOTILLA_GUARDED_BY(mutex_);      // client addresses
   std::map<std::string, std::string> racks_ FLOTILLA_GUARDED_BY(mutex_);  // by client address
   std::vector<std::string> verified_ FLOTILLA_GUARDED_BY(mutex_);
   std::map<std::string, Topic, std::less<>> topics_ FLOTILLA_GUARDED_BY(mutex_);

@@ -128,7 +128,8 @@ class FollowerReadsTest(ClusterTest):
             self.assert_error(self.follower.client.fetch(self.topic, offset=offset, metadata=IN_C).error, "OFFSET_OUT_OF_RANGE",
                               log_start_offset="1", high_watermark="2")
         self.flotilla("topic", "delete", self.topic, "--yes")
-        wait_until("the topic is gone", lambda: reason_name(self.follower.client.fetch(self.topic, metadata=IN_C).error) == "TOPIC_NOT_FOUND")
+        client = self.follower.client
+        wait_until("the topic is gone", lambda: reason_name(client.fetch(self.topic, metadata=IN_C).error) == "TOPIC_NOT_FOUND")
 
     def test_open_and_aborted_transactions_are_hidden(self):
         self.create(transactions="true")

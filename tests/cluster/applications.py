@@ -1,4 +1,4 @@
-"""Applications that keep running through an upgrade. None is restarted, and each remembers what it was told."""
+"""Applications that keep running through an upgrade or a soak. None is restarted, and each remembers what it was told."""
 import itertools
 import os
 import threading
@@ -7,7 +7,7 @@ import time
 import confluent_kafka
 
 import flotilla
-from machines import wait_for
+from nodes import wait_until
 
 TIMEOUT_S = 90
 PAUSE_S = 0.05  # between transactions: a steady load
@@ -36,7 +36,7 @@ class Application:
         self.done += records
 
     def wait_until(self, what, holds):
-        wait_for(f"{type(self).__name__} {what}", lambda: self._failure or holds(), TIMEOUT_S)
+        wait_until(f"{type(self).__name__} {what}", lambda: self._failure or holds(), TIMEOUT_S)
         if self._failure:
             raise AssertionError(f"{type(self).__name__} has failed") from self._failure
 
@@ -56,7 +56,7 @@ class Application:
 
 
 def connect(addresses):
-    return flotilla.connect(addresses, ca=os.environ["FLOTILLA_CA"])
+    return flotilla.connect(addresses, ca=os.environ.get("FLOTILLA_CA"))
 
 
 class GroupConsumer(Application):
