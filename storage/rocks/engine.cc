@@ -36,7 +36,9 @@ rocksdb::ColumnFamilyOptions FamilyOptions(const RocksStoreOptions& options, con
   rocksdb::ColumnFamilyOptions family;
   family.write_buffer_size = options.memtable_bytes;
   // A memtable is full after a whole number of blocks. With RocksDB's 1 MiB, nodes with slightly different sizes would flush together.
-  if (options.memtable_bytes > 8 * limits::kMiB) family.arena_block_size = options.memtable_bytes / 16;
+  // A memtable's first row takes a whole block of the write buffer. If those blocks filled it, every write would flush a tiny table.
+  const uint64_t block_bytes_max = options.write_buffer_bytes / (4 * (uint64_t{kFirstLogFamily} + options.log_families));
+  if (options.memtable_bytes > 8 * limits::kMiB) family.arena_block_size = std::min<uint64_t>(options.memtable_bytes / 16, block_bytes_max);
   family.max_write_buffer_number = 4;
   family.compression = rocksdb::kNoCompression;  // clients compress
   family.bottommost_compression = rocksdb::kDisableCompressionOption;

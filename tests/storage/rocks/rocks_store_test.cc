@@ -317,6 +317,21 @@ TEST_F(RocksStoreTest, AnIdleGroupDoesNotPinTheWal) {
   EXPECT_EQ(store_->Bounds(kOther)->last_index(), LogIndex{1});
 }
 
+TEST_F(RocksStoreTest, SmallWritesToEveryFamilyFlushNothingFromTheSmallestWriteBuffer) {
+  options_ = {.directory = options_.directory, .write_buffer_bytes = 16 * limits::kMiB};
+  Open();
+  std::vector<EntryMaker> makers;
+  for (uint64_t group = 1; group <= options_.log_families; ++group) {
+    Create(GroupId{group});
+    makers.emplace_back(GroupId{group});
+  }
+  for (size_t i = 0; i < 4 * makers.size(); ++i) {
+    const size_t turn = i % makers.size();
+    ASSERT_TRUE(Write({.group = GroupId{turn + 1}, .entries = {makers[turn].Data(std::string(4096, 'x'))}}).ok());
+  }
+  EXPECT_EQ(TableBytes(), 0U);
+}
+
 TEST_F(RocksStoreTest, TheGroupWrittenLongestAgoLosesItsTailFirst) {
   Open();
   Create(kGroup);
