@@ -28,7 +28,9 @@ class Seats {
       }
     }
     FillSeats();
-    VacateCrowdedMachines();
+    Vacate([](size_t crowding) { return crowding / kSharedMachine; });
+    // Four survive no more failed nodes than three, so a rack need not keep two of their seats.
+    if (voters_.size() == 4) Vacate([](size_t crowding) { return crowding % kSharedMachine; });
     if (voters_.size() == configuration_.voters.size()) SpreadOverRacks();
   }
 
@@ -96,10 +98,11 @@ class Seats {
     if (voters_.size() > configuration_.voters.size() && voters_.size() % 2 == 0) voters_.pop_back();
   }
 
-  // Fewer voters are safer, if the loss of one machine then no longer costs the majority.
-  void VacateCrowdedMachines() {
+  // Fewer voters are safer, if the loss of one machine or rack then no longer costs the majority. `neighbours_in` counts those of a
+  // crowding.
+  void Vacate(size_t (*neighbours_in)(size_t crowding)) {
     std::vector<ReplicaId> fewer = voters_;
-    const auto neighbours = [&](const ReplicaId& voter) { return Crowding(image_, fewer, voter.node) / kSharedMachine; };
+    const auto neighbours = [&](const ReplicaId& voter) { return neighbours_in(Crowding(image_, fewer, voter.node)); };
     const auto rank = [&](const ReplicaId& voter) {
       return std::tuple(neighbours(voter), !Holds(configuration_.voters, voter), !Lives(voter.node), voter.node);
     };

@@ -242,6 +242,15 @@ TEST_F(VotersTest, NoMachineKeepsHalfOfTheSeatsIfThereAreThree) {
   EXPECT_EQ(Planned({1, 3}), "-");
 }
 
+TEST_F(VotersTest, NoRackKeepsTwoOfFourSeatsIfThereAreThree) {
+  scene_.Found({.nodes = 5, .racks = {"a", "b", "c", "d"}});
+  Vote({1, 2, 3, 4, 5});
+  scene_.SetMode(4, NodeMode::kDecommissioning);
+  EXPECT_EQ(Planned(), "demote 4 5");
+  Vote({1, 2, 3}, {4, 5});
+  EXPECT_EQ(Planned({4, 5}), "-");
+}
+
 TEST_F(VotersTest, ANewRackGetsASeatFromTheFullestOne) {
   scene_.Found({.nodes = 5, .racks = {"a"}});
   scene_.Join(6, "b");
