@@ -28,6 +28,8 @@ struct Caller {
   security::CallContext* call_context = nullptr;
   // The client's rack. Not empty: a follower in this node's rack may serve its fetches.
   std::string rack = {};
+  // A gateway says that its client is in another rack than itself. Only for the metrics.
+  bool crosses_racks = false;
 };
 
 // What a client has named as its rack, fit for a metric's label.

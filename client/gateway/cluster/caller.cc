@@ -8,6 +8,7 @@ namespace flotilla::gateway {
 
 client::Metadata Caller::ToMetadata() const {
   client::Metadata metadata = client::RackMetadata(rack);
+  if (crosses_racks) metadata.emplace_back("flotilla-crosses-racks", "1");
   if (!address.empty()) metadata.emplace_back("flotilla-for-address", address);
   if (!user.empty()) metadata.emplace_back("flotilla-for-user", user);
   if (!credential_id.empty()) metadata.emplace_back("flotilla-for-credential", credential_id);

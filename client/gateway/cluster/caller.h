@@ -47,6 +47,8 @@ struct Caller {
   std::string registry_change;
   // The client's, if it is known. Followers may then serve its fetches.
   std::string rack;
+  // The gateway is in another rack than the client.
+  bool crosses_racks = false;
 };
 
 }  // namespace flotilla::gateway

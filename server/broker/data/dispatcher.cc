@@ -97,7 +97,7 @@ uint64_t Dispatcher::Start(Attempt attempt, uint64_t token, AttemptSink& sink) {
     row.usage = around_.authorizer.Use(*attempt.caller, attempt.partition.topic);
     if (row.append) row.append_bytes = append->batch.records.size();
     row.of_client = true;
-    row.rack_bytes = around_.rack_traffic.BytesOf(*attempt.caller);
+    row.client = around_.rack_traffic.ClientOf(*attempt.caller);
   }
   row.at_follower = attempt.follower != NodeId{};
   partition::Partition* here = around_.replicas.Find(attempt.group);
@@ -369,7 +369,7 @@ void Dispatcher::Flush() {
     }
     if (answer.status.ok()) {
       const uint64_t fetched_bytes = FetchedBytesOf(answer);
-      around_.rack_traffic.CountAttempt(row.remote, row.append_bytes, row.of_client ? fetched_bytes : 0, row.rack_bytes);
+      around_.rack_traffic.CountAttempt(row.remote, row.append_bytes, row.of_client ? fetched_bytes : 0, row.client);
       if (row.usage != nullptr) row.usage->written_bytes += row.append_bytes;
       if (row.usage != nullptr) row.usage->read_bytes += fetched_bytes;
     }

@@ -142,7 +142,7 @@ class Dispatcher final : public ReplicaListener,
     std::shared_ptr<Usage> usage;  // null: it is not counted
     size_t append_bytes = 0;
     bool at_follower = false;
-    ClientRackBytes* rack_bytes = nullptr;  // null: it is not counted
+    RackTraffic::Client client = {};
   };
   using Rows = std::unordered_map<uint64_t, Row>;
 

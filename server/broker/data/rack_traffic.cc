@@ -15,29 +15,28 @@ void RackTraffic::Follow(const metadata::Image& image, const std::string& own_ra
   });
 }
 
-ClientRackBytes* RackTraffic::BytesOf(const Caller& caller) {
-  if (own_rack_.empty() || caller.principal.empty()) return nullptr;
+RackTraffic::Client RackTraffic::ClientOf(const Caller& caller) {
+  if (own_rack_.empty() || caller.principal.empty()) return {};
   std::pair<std::string, std::string> key(security::UserOf(caller.principal), caller.rack);
   // Clients choose their racks' names, so only those of the nodes are kept beyond the limit.
   if (bytes_.clients.size() >= security::limits::kRackUsersMax && !bytes_.clients.contains(key)) {
     key = {std::string(security::kOthers), racks_.contains(caller.rack) ? caller.rack : ""};
   }
-  const auto [at, added] = bytes_.clients.try_emplace(std::move(key));
-  if (added) at->second.rack = at->first.second;
-  return &at->second;
+  Client client{.bytes = &bytes_.clients[std::move(key)]};
+  if (!racks_.contains(caller.rack)) return client;
+  client.crossing = caller.rack == own_rack_ && !caller.crosses_racks ? ClientRackBytes::kLocal : ClientRackBytes::kRemote;
+  return client;
 }
 
-void RackTraffic::CountAttempt(NodeId replica, uint64_t produced_bytes, uint64_t fetched_bytes, ClientRackBytes* client) {
+void RackTraffic::CountAttempt(NodeId replica, uint64_t produced_bytes, uint64_t fetched_bytes, const Client& client) {
   const auto remote = remote_.find(replica);
   if (remote == remote_.end()) return;
   bytes_.produce.at(remote->second ? 1 : 0) += produced_bytes;
   bytes_.fetch.at(remote->second ? 1 : 0) += fetched_bytes;
-  if (client == nullptr) return;
-  ClientRackBytes::Crossing crossing = ClientRackBytes::kRemote;
-  if (!remote->second && client->rack == own_rack_) crossing = ClientRackBytes::kLocal;
-  if (!remote->second && !racks_.contains(client->rack)) crossing = ClientRackBytes::kUnknown;
-  client->produce.at(crossing) += produced_bytes;
-  client->fetch.at(crossing) += fetched_bytes;
+  if (client.bytes == nullptr) return;
+  const ClientRackBytes::Crossing crossing = remote->second ? ClientRackBytes::kRemote : client.crossing;
+  client.bytes->produce.at(crossing) += produced_bytes;
+  client.bytes->fetch.at(crossing) += fetched_bytes;
 }
 
 void RackTraffic::Send(raft::Channel channel, raft::PeerMessage message) {

@@ -19,7 +19,6 @@ struct ClientRackBytes {
   // Unknown: nothing crossed between nodes, and the client names no rack, or one without a node.
   enum Crossing : uint8_t { kLocal, kRemote, kUnknown };
 
-  std::string rack;
   std::array<uint64_t, 3> produce = {};
   std::array<uint64_t, 3> fetch = {};
 };
@@ -39,10 +38,16 @@ class RackTraffic final : public raft::Transport {
 
   void Follow(const metadata::Image& image, const std::string& own_rack);
 
-  // The counters stay valid. Null: the caller is a node, or this node has no rack.
-  ClientRackBytes* BytesOf(const Caller& caller);
-  // `replica` is 0 for this node. `client` may be null.
-  void CountAttempt(NodeId replica, uint64_t produced_bytes, uint64_t fetched_bytes, ClientRackBytes* client);
+  struct Client {
+    // They stay valid. Null: the caller is a node, or this node has no rack.
+    ClientRackBytes* bytes = nullptr;
+    // Of the way from the client to this node.
+    ClientRackBytes::Crossing crossing = ClientRackBytes::kUnknown;
+  };
+
+  Client ClientOf(const Caller& caller);
+  // `replica` is 0 for this node.
+  void CountAttempt(NodeId replica, uint64_t produced_bytes, uint64_t fetched_bytes, const Client& client);
   void Send(raft::Channel channel, raft::PeerMessage message) override;
 
   const RackBytes& bytes() const { return bytes_; }

@@ -22,6 +22,7 @@ namespace {
 
 constexpr char kRequireLeader[] = "flotilla-require-leader";
 constexpr char kRack[] = "flotilla-rack";
+constexpr char kCrossesRacks[] = "flotilla-crosses-racks";
 constexpr char kAuthorization[] = "authorization";
 constexpr char kThrottleTrailer[] = "flotilla-throttle-ms";
 constexpr std::pair<const char*, const char*> kCertificateParts[] = {{"cn:", GRPC_X509_CN_PROPERTY_NAME},
@@ -108,6 +109,7 @@ broker::Caller CallerOf(const Edge& edge, grpc::CallbackServerContext& context, 
   const auto found = context.client_metadata().find(kRequireLeader);
   caller.require_leader = found != context.client_metadata().end() && found->second == "1";
   caller.rack = broker::RackOfCaller(MetadataValue(context, kRack).value_or(""));
+  caller.crosses_racks = MetadataValue(context, kCrossesRacks).has_value();
   return caller;
 }
 

@@ -11,6 +11,7 @@ from scene import main
 from secured import run_cli, said
 
 RACKS = "abc"
+OFFSET_OUT_OF_RANGE = 1
 
 
 def rack_bytes(services, family, traffic):
@@ -59,14 +60,14 @@ class RacksTest(unittest.TestCase):
         self.gateways[0].stop()
         wait_until("the others lead its partitions", lambda: set(leaders()) == {gateway.broker_id for gateway in self.gateways[1:]})
 
-    def fetch_with_rack(self, gateway, rack):
-        """Fetch v11 of orders/0 from its start, which may wait for a minute. Returns the preferred read replica and the records."""
-        partition = int32(0) + int32(-1) + int64(0) + int64(-1) + int32(1 << 20)
+    def fetch_with_rack(self, gateway, rack, offset=0, error=0):
+        """Fetch v11 of orders/0, which may wait for a minute. Returns the preferred read replica and the records."""
+        partition = int32(0) + int32(-1) + int64(offset) + int64(-1) + int32(1 << 20)
         limits = int32(-1) + int32(60_000) + int32(1) + int32(1 << 20) + int8(0) + int32(0) + int32(-1)
         with KafkaConnection(gateway.address) as connection:
             response = connection.call(Api.Fetch, 11, limits + array([string("orders") + array([partition])]) + array([]) + string(rack))
         response.take(14), response.string(), response.take(8)
-        self.assertEqual(response.int16(), 0)
+        self.assertEqual(response.int16(), error)
         response.take(24), response.array(lambda: response.take(16))
         return response.int32(), response.byte_string()
 
@@ -85,6 +86,39 @@ class RacksTest(unittest.TestCase):
             self.assertEqual((replica, len(records) // 1000), (-1, 100))
         for services, family in ((self.gateways, "flotilla_gateway_rack_bytes_total"), (self.cluster.nodes, "flotilla_rack_bytes_total")):
             wait_until("all was local", lambda: [count // 10_000 for count in rack_bytes(services, family, "fetch")] == [30, 0])
+
+    def test_an_offset_out_of_range_is_not_redirected(self):
+        self.flotilla("topic", "create", "orders", "-p", 1, "--set", "leader_racks=a")
+        self.cluster.nodes[0].client.write("orders", *[b"record"] * 100)
+        self.flotilla("topic", "trim", "orders", "-p", 0, "--before", 50, "--yes")
+        a, b, _ = self.gateways
+        for offset in (49, 101):
+            self.assertEqual(self.fetch_with_rack(a, "b", offset, OFFSET_OUT_OF_RANGE)[0], -1)
+        for offset in (50, 100):
+            self.assertEqual(self.fetch_with_rack(a, "b", offset)[0], b.broker_id)
+
+        consumer = confluent_kafka.Consumer(
+            {"bootstrap.servers": a.address, "group.id": "late", "client.rack": "b", "auto.offset.reset": "earliest"})
+        self.addCleanup(consumer.close)
+        consumer.assign([confluent_kafka.TopicPartition("orders", 0, 5)])
+        self.assertEqual(wait_until("the consumer resets its offset", lambda: consumer.poll(0.1)).offset(), 50)
+
+    def test_bytes_through_a_gateway_outside_the_clients_rack_are_not_local(self):
+        self.flotilla("topic", "create", "orders", "-p", 1, "-r", 1, "--set", "leader_racks=b")
+        node = self.cluster.nodes[1]
+        node.client.write("orders", bytes(100_000))
+        self.gateways[1].stop()
+        without_rack = self.cluster.add_gateway()
+        without_rack.start()
+        self.cluster.wait_until_gateways_agree()
+
+        def fetched(client_rack, rack):
+            series = f'client_rack="{client_rack}",traffic="fetch",rack="{rack}"'
+            return sum(float(line.split()[-1]) for line in node.get("/metrics").splitlines() if series in line) // 100_000
+
+        for gateway, counted in ((self.gateways[2], ("b", "remote")), (without_rack, ("", "unknown"))):
+            wait_until(f"it is counted as {counted}", lambda: self.fetch_with_rack(gateway, "b") and fetched(*counted))
+        self.assertEqual(fetched("b", "local"), 0)
 
     def test_gateways_that_have_never_seen_a_topic_read_it_in_their_racks(self):
         self.flotilla("topic", "create", "orders", "-p", 1, "--set", "leader_racks=c")

@@ -63,7 +63,7 @@ class FetchOperation {
     }
     if (PrefetchedBytes() < plan_.poll.bytes_min) prefetched_.clear();
     co_await Read();
-    if (HasStalePrefetchedRecords()) {
+    if (CancelOutOfRangeRedirects() || HasStalePrefetchedRecords()) {
       prefetched_.clear();
       co_await Read();
     }
@@ -115,8 +115,10 @@ class FetchOperation {
   // Java ignores a broker that is not among the partition's replicas. Whether that replica is in sync is the other gateway's concern.
   Task<void> FindPreferredReadReplicas() {
     Caller& caller = context_.caller();
+    if (context_.gateways().self().rack.empty()) co_return;
     caller.rack = request_.rack_id;
-    if (caller.rack == context_.gateways().self().rack) co_return;
+    caller.crosses_racks = caller.rack != context_.gateways().self().rack;
+    if (!caller.crosses_racks) co_return;
     if (std::ranges::count(context_.gateways().shown(), caller.rack, &GatewayInfo::rack) == 0) co_return;
     std::map<std::string_view, TopicPointer> topics;
     for (size_t i = 0; i < reads_.size(); ++i) {
@@ -135,8 +137,21 @@ class FetchOperation {
     }
   }
 
-  // A partition that is redirected or has prefetched records is read too, without records. That checks the user's grants and the
-  // partition's offsets.
+  // A consumer takes OFFSET_OUT_OF_RANGE only from the leader. From the preferred read replica it would come back here for ever.
+  bool CancelOutOfRangeRedirects() {
+    bool cancelled = false;
+    for (size_t i = 0; i < reads_.size(); ++i) {
+      const client::FetchedMessage& ends = reads_[i].result;
+      if (!partitions_[i].preferred_read_replica || !ends.error.ok()) continue;
+      if (ends.log_start_offset <= reads_[i].offset && reads_[i].offset <= ends.high_watermark) continue;
+      partitions_[i].preferred_read_replica.reset();
+      cancelled = true;
+    }
+    return cancelled;
+  }
+
+  // A partition that is redirected or has prefetched records is read too, without records. That checks the user's grants, and finds the
+  // partition's ends.
   Task<void> Read() {
     const bool kafka_batches = plan_.whole_batches && StoredCompressionMax(context_) != kafka_batch::Compression::kNone;
     const ReadOptions options{.read_committed = read_committed(), .kafka_batches = kafka_batches};
