@@ -27,6 +27,7 @@ from operations import refused
 from queue_scene import DONE, Queue
 from scene import main
 from secured import Secured, run_cli, said
+from tier_scene import details_of
 
 FIXTURES = pathlib.Path(__file__).with_name("released")
 PORTS = {number: (27740 + number, 27750 + number, 27760 + number) for number in (1, 2, 3)}
@@ -52,8 +53,10 @@ class ReleasedScene(unittest.TestCase):
         age_s, cluster = self.unpack(commit), self.cluster
         place = PlaceWithClock(Unpacked(), cluster.directory / "clock", -age_s) if in_its_time else Unpacked()
         seeds = [f"127.0.0.1:{peer}" for _, peer, _ in PORTS.values()]
+        store = cluster.directory / "store"
+        settings = {"tier": {"location": store}} if store.exists() else {}
         cluster.nodes = cluster.all_nodes = [
-            Node(number, cluster.directory, ports, seeds, "released", place=place) for number, ports in PORTS.items()
+            Node(number, cluster.directory, ports, seeds, "released", settings, place) for number, ports in PORTS.items()
         ]
         cluster.heal()
 
@@ -237,12 +240,33 @@ class Format2Test(ReleasedScene):
             self.assert_group_and_keys(restored)
             self.assert_transactions_and_queue(restored)
 
-    def test_level_9_opens_before_and_after_the_upgrade(self):
+    def assert_tiered_and_kafka_records(self, cluster):
+        """Most of `history` is only in the object store. `codecs` has Kafka's batches in each of its codecs."""
+        for topic in ("history", "codecs"):
+            self.assert_records(cluster, topic)
+
+    def assert_schemas(self, cluster, topics, count):
+        decoded = [flotilla(cluster, "consume", topic, "--until-end", "--decode", "-f", "%o %S %v\\n") for topic in topics]
+        self.assertEqual("".join(decoded).splitlines(), self.expected("decoded")[:count])
+
+    def test_level_9_opens_before_and_after_the_upgrade_and_its_backup_is_restored(self):
         self.start_from("2a479698", in_its_time=True)
         for step in (lambda: None, self.upgrade_and_kill):
             step()
             self.assert_whole()
             self.assert_transactions_and_queue(self.cluster)
+            self.assert_tiered_and_kafka_records(self.cluster)
+            self.assert_schemas(self.cluster, ("orders", "events", "shipments"), 4)
+        for details in details_of(self.cluster.nodes[0].client, "history"):
+            self.assertGreaterEqual(details.tier.local_start_offset, 3000, "the version 1.0.0 evicted these records")
+        flotilla(self.cluster, "tier", "verify", self.cluster.directory / "store")
+
+        backup = self.cluster.directory / "backup-9"
+        with Cluster(3) as restored:
+            self.assertIn("is intact", flotilla(restored, "backup", "verify", backup))
+            flotilla(restored, "backup", "restore", backup)
+            self.assert_tiered_and_kafka_records(restored)
+            self.assert_schemas(restored, ("orders",), 2)
 
 
 class ProviderTest(ReleasedScene):
