@@ -9,6 +9,7 @@ import json
 import os
 import pathlib
 import random
+import signal
 import sys
 import tempfile
 import time
@@ -80,7 +81,7 @@ class Soak:
 
     def _start_servers(self, context):
         self._store = context(tempfile.TemporaryDirectory(prefix="flotilla_soak_store_"))
-        tier = {"location": self._store, "object_size": "1MiB", "delete_delay": "10s"}
+        tier = {"location": self._store, "object_size": "1MiB", "delete_delay": "10s", "cache": "32MiB"}
         self.cluster = cluster = GatewayCluster(3, settings={"storage": STORAGE, "tier": tier})
         for node in cluster.nodes:
             node.configure({"node": {"rack": f"rack-{node.number}"}})
@@ -214,6 +215,7 @@ def main():
     if options.minutes < 3:
         parser.error("--minutes must be at least 3")
     print(f"seed {options.seed}", flush=True)
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))  # so that the stack cleans up
     with contextlib.ExitStack() as stack:
         soak = Soak(stack.enter_context, options.seed)
         try:
