@@ -555,7 +555,7 @@ class GroupsTest(ClusterTest):
         self.write(10, partitions=3)
         leaders = {self.cluster.leader_of(self.topic, partition) for partition in range(3)}
         before = {node: records_sent_by(node) for node in leaders}
-        self.flotilla("consume", self.topic, "--group", self.group, "--rack", "rack-1", "--until-end")
+        self.flotilla("consume", self.topic, "--group", self.group, "--until-end")
         wait_until("each leader has sent records", lambda: all(records_sent_by(n) > before[n] for n in leaders))
 
     def test_committed_offsets_are_listed_and_deleted(self):

@@ -70,7 +70,7 @@ CALLS = {
     "ListMoves ListNodes GetHealth GetNode CheckSafeToStop": (LOOKS, {}),
     "DrainNode UndrainNode DecommissionNode RecommissionNode RemoveNode": (ALTERS, NODE),
     "StartBalance": (ALTERS, {"validate_only": True}),
-    "GetBalance": ("describe cluster", {}),
+    "GetBalance GetRackTraffic": ("describe cluster", {}),
     "CancelBalance": ("alter cluster", {}),
     "InitCluster RaiseFeatureLevel UnsafeRecoverPartition GetAuth UpdateAuth": (ADMIN, {}),
     "AddGrants RemoveGrants ListGrants SetQuota ListQuotas ListAuditEvents": (ADMIN, {}),

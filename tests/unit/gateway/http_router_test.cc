@@ -217,9 +217,9 @@ TEST_F(HttpRouterTest, ReadOnlyModeServesExactlyTheseMethods) {
   }
   EXPECT_EQ(methods[200],
             "GetTopic ListTopics ListPartitions ListMoves GetConfig GetServerInfo ListNodes GetNode CheckSafeToStop GetBalance GetHealth "
-            "GetQuorum GetMetadata Fetch ListOffsets Lookup Scan DescribeLock ListLocks Get Range ListRoots GetOffsets GetGroup ListGroups "
-            "Login ListSignInProviders ExplainToken GetIdentity GetAuth ListUsers ListGrants CheckAccess ListQuotas ListAuditEvents "
-            "GetTopicUsage GetTransaction ListTransactions DescribeProducers GetQueue ListQueues ExportQueue ");
+            "GetRackTraffic GetQuorum GetMetadata Fetch ListOffsets Lookup Scan DescribeLock ListLocks Get Range ListRoots GetOffsets "
+            "GetGroup ListGroups Login ListSignInProviders ExplainToken GetIdentity GetAuth ListUsers ListGrants CheckAccess ListQuotas "
+            "ListAuditEvents GetTopicUsage GetTransaction ListTransactions DescribeProducers GetQueue ListQueues ExportQueue ");
   EXPECT_EQ(methods[501], "WatchMetadata Subscribe KeepAliveStream ObserveLeader Watch Consume ProduceStream Authenticate LoginScram ");
   EXPECT_THAT(methods[403], HasSubstr(" Poll "));
   EXPECT_THAT(methods[403], HasSubstr(" Take Settle "));
