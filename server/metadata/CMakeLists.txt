@@ -34,7 +34,7 @@ flotilla_library(
           compacted_topics.cc
           leader_balance.cc
           leader_racks.cc
-    leader_spread.cc
+          leader_spread.cc
           liveness.cc
           membership.cc
           mending.cc

@@ -587,29 +587,7 @@ void CopySmallShares(size_t received_bytes, PeerMessage* bundle) {
   }
 }
 
-Status Finish(size_t received_bytes, PeerMessage* bundle) {
-  FLOTILLA_RETURN_IF_ERROR(CheckPeerMessage(*bundle));
-  CopySmallShares(received_bytes, bundle);
-  return {};
-}
-
 }  // namespace
-
-EncodedMessage EncodePeerMessage(const PeerMessage& message) {
-  WireWriter out(WireSize::Of(message));
-  Put(out, message);
-  return out.Finish();
-}
-
-Result<PeerMessage> DecodePeerMessage(const Bytes& encoded) {
-  FLOTILLA_RETURN_IF_ERROR(CheckSize(encoded));
-  WireReader in("peer message", encoded);
-  PeerMessage bundle;
-  Read(in, &bundle);
-  if (!in.ok()) return in.status();
-  FLOTILLA_RETURN_IF_ERROR(Finish(encoded.size(), &bundle));
-  return bundle;
-}
 
 EncodedMessage EncodeChannelMessage(const PeerMessage& message) {
   WireWriter out(kFrameBytesMax + WireSize::Of(message));
@@ -637,7 +615,8 @@ Result<ChannelContent> DecodeChannelContent(const Bytes& encoded) {
   if (in.ok() && !content) in.Fail("neither a hello nor a message");
   if (!in.ok()) return in.status();
   if (auto* bundle = std::get_if<PeerMessage>(&*content)) {
-    FLOTILLA_RETURN_IF_ERROR(Finish(encoded.size(), bundle));
+    FLOTILLA_RETURN_IF_ERROR(CheckPeerMessage(*bundle));
+    CopySmallShares(encoded.size(), bundle);
   }
   return *std::move(content);
 }

@@ -2,9 +2,9 @@
 // (proto/flotilla/internal/v1/ raft.proto). The same bytes as generated code writes and reads, without its
 // copies:
 //
-//   EncodedMessage encoded = EncodePeerMessage(message);        // large payloads are shared, not copied
+//   EncodedMessage encoded = EncodeChannelMessage(message);     // large payloads are shared, not copied
 //   ... gRPC: one grpc::Slice per piece ...
-//   Result<raft::PeerMessage> got = DecodePeerMessage(Bytes(received));  // payloads are slices of `received`
+//   Result<ChannelContent> got = DecodeChannelContent(Bytes(received));  // payloads are slices of `received`
 //
 // What was decoded can be handed to Raft: every entry and chunk has the checksum that it came with, entries
 // stand in order, and nothing exceeds a limit. Functions are pure; any thread.
@@ -51,21 +51,17 @@ static_assert(kHeartbeatRowsMax * 80 <= kPeerMessageBytesMax, "a full heartbeat 
 
 }  // namespace limits
 
-// No SnapshotInstall among the messages: it is not sent (a CHECK). Whether `bytes` is at most
-// kPeerMessageBytesMax is for the sender to look at: a larger one would be refused by the receiver.
-EncodedMessage EncodePeerMessage(const raft::PeerMessage& message);
-// CORRUPT_MESSAGE says at which byte and field, or which group, and what is wrong: not a PeerMessage, above a
-// limit, a wrong checksum, entries out of order, or a replica that is not of the node which speaks for it.
-Result<raft::PeerMessage> DecodePeerMessage(const Bytes& encoded);
-
 // flotilla.internal.v1.OpenChannelRequest: a hello first, then messages.
 struct EncodedHello {
   Bytes bytes;  // a serialized flotilla.internal.v1.Hello, for generated code to parse
 };
 using ChannelContent = std::variant<EncodedHello, raft::PeerMessage>;
+// No SnapshotInstall among the messages: it is not sent (a CHECK). Whether `bytes` is at most
+// kPeerMessageBytesMax is for the sender to look at: a larger one would be refused by the receiver.
 EncodedMessage EncodeChannelMessage(const raft::PeerMessage& message);
 EncodedMessage EncodeChannelHello(const EncodedHello& hello);
-// As DecodePeerMessage; also when there is neither of the two.
+// CORRUPT_MESSAGE says at which byte and field, or which group, and what is wrong: neither a hello nor a PeerMessage, above a
+// limit, a wrong checksum, entries out of order, or a replica that is not of the node which speaks for it.
 Result<ChannelContent> DecodeChannelContent(const Bytes& encoded);
 
 }  // namespace flotilla::rpc

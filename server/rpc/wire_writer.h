@@ -30,14 +30,6 @@ namespace flotilla::rpc {
 struct EncodedMessage {
   std::vector<Bytes> pieces;
   size_t bytes = 0;
-
-  // All of it in one string, for tests and for transports that cannot gather.
-  std::string Flatten() const {
-    std::string flat;
-    flat.reserve(bytes);
-    for (const Bytes& piece : pieces) flat += piece.view();
-    return flat;
-  }
 };
 
 class WireSize {

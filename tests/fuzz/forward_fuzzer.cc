@@ -5,6 +5,7 @@
 #include "flotilla/internal/v1/forward.pb.h"
 #include "server/rpc/peer/forward_codec.h"
 #include "tests/fuzz/fuzz.h"
+#include "tests/support/flatten.h"
 
 using namespace flotilla;
 using namespace flotilla::rpc;
@@ -25,13 +26,13 @@ void Request(std::string_view input) {
   if (!read->refusal.ok()) return;
   internal::v1::ForwardStreamRequest generated;
   if (generated.ParseFromArray(input.data(), static_cast<int>(input.size()))) CHECK_EQ(generated.id(), read->request.id);
-  const std::string written = EncodeForwardRequest(read->request).Flatten();
+  const std::string written = Flatten(EncodeForwardRequest(read->request));
   const Result<DecodedForward> again = DecodeInSlices(written);
   CHECK(again.ok()) << again.status();
   CHECK(again->refusal.ok()) << again->refusal;
   // A fetch of 0 bytes at least is one of 1, as from a sender that does not say.
-  const std::string normal = EncodeForwardRequest(again->request).Flatten();
-  CHECK(EncodeForwardRequest(DecodeInSlices(normal)->request).Flatten() == normal);
+  const std::string normal = Flatten(EncodeForwardRequest(again->request));
+  CHECK(Flatten(EncodeForwardRequest(DecodeInSlices(normal)->request)) == normal);
 }
 
 void Answer(std::string_view input) {

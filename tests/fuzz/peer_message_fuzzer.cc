@@ -5,16 +5,16 @@
 #include "flotilla/internal/v1/raft.pb.h"
 #include "server/rpc/peer_codec.h"
 #include "tests/fuzz/fuzz.h"
+#include "tests/support/peer_messages.h"
 
 using namespace flotilla;
 using namespace flotilla::rpc;
 
 FLOTILLA_FUZZ(input) {
-  const Bytes bytes = Bytes::Copy(input);
-  const Result<ChannelContent> content = DecodeChannelContent(bytes);
+  const Result<ChannelContent> content = DecodeChannelContent(Bytes::Copy(input));
   if (!content.ok()) CHECK(content.status().reason() == Reason::kCorruptMessage);
 
-  const Result<raft::PeerMessage> message = DecodePeerMessage(bytes);
+  const Result<raft::PeerMessage> message = DecodePeerMessage(input);
   if (!message.ok()) {
     CHECK(message.status().reason() == Reason::kCorruptMessage);
     return;
@@ -22,8 +22,8 @@ FLOTILLA_FUZZ(input) {
   internal::v1::PeerMessage generated;
   CHECK(generated.ParseFromArray(input.data(), static_cast<int>(input.size())));
 
-  const std::string written = EncodePeerMessage(*message).Flatten();
-  const Result<raft::PeerMessage> again = DecodePeerMessage(Bytes::Copy(written));
+  const std::string written = EncodePeerMessage(*message);
+  const Result<raft::PeerMessage> again = DecodePeerMessage(written);
   CHECK(again.ok()) << again.status();
-  CHECK(EncodePeerMessage(*again).Flatten() == written);
+  CHECK(EncodePeerMessage(*again) == written);
 }

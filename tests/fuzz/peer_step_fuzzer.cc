@@ -19,6 +19,7 @@
 #include "storage/log/entry.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/raft_node/host_cluster.h"
+#include "tests/support/peer_messages.h"
 
 using namespace flotilla;
 using namespace flotilla::raft;
@@ -239,7 +240,7 @@ class Scene {
     Deliver(bundle);
   }
   void Deliver(const PeerMessage& bundle) {
-    Result<PeerMessage> received = rpc::DecodePeerMessage(Bytes(rpc::EncodePeerMessage(bundle).Flatten()));
+    Result<PeerMessage> received = rpc::DecodePeerMessage(rpc::EncodePeerMessage(bundle));
     if (received.ok()) host().Receive(*std::move(received));
   }
 

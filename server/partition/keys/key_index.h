@@ -122,8 +122,6 @@ class KeyIndex {
   void Drop(std::string key) { dropped_.push_back(std::move(key)); }
   bool drops() const { return !dropped_.empty(); }
 
-  size_t keys_in_memory() const { return recent_.size(); }
-
  private:
   struct Recent {
     KeyPosition position;

@@ -110,8 +110,6 @@ bool TransactionIndex::IsAborted(TransactionId id, Offset offset) const {
   return range != aborted_by_id_.end() && RangeContains(*range, id, offset);
 }
 
-size_t TransactionIndex::aborted_count() const { return aborted_.size(); }
-
 std::vector<AbortedRange>::const_iterator TransactionIndex::FirstEndingAfter(Offset offset) const {
   return std::partition_point(aborted_.begin(), aborted_.end(), [offset](const AbortedRange& range) { return range.end_offset <= offset; });
 }

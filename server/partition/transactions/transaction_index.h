@@ -62,6 +62,7 @@ class AbortedTransactions {
   // Whether the batch of this transaction at `offset` is aborted. False for id 0.
   bool Contains(TransactionId id, Offset offset) const;
   bool empty() const { return ranges_.empty(); }
+  bool operator==(const AbortedTransactions&) const = default;
 
  private:
   std::vector<AbortedRange> ranges_;  // in AbortedRangeOrder
@@ -81,7 +82,6 @@ class TransactionIndex {
   AbortedTransactions AbortedIn(Offset first, Offset end) const;
   // As AbortedTransactions::Contains, without a copy.
   bool IsAborted(TransactionId id, Offset offset) const;
-  size_t aborted_count() const;
 
   // Whether the partition has ever had a transactional batch. Until then the index stores nothing.
   bool used() const { return used_; }

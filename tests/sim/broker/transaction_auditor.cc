@@ -1,9 +1,10 @@
 #include "tests/sim/broker/transaction_auditor.h"
 
+#include <algorithm>
 #include <array>
 #include <iterator>
-#include <set>
 #include <utility>
+#include <vector>
 
 #include "flotilla/v1/admin.pb.h"
 #include "flotilla/v1/transaction.pb.h"
@@ -63,7 +64,7 @@ void TransactionAuditor::CheckReplicas() {
   const metadata::Image& image = *world_.moves().newest();
   for (const std::string name : {kInputTopic, kOutputTopic, kCompactedTopic}) {
     for (const auto& placement : image.FindTopic(metadata::kDefaultNamespace, name)->partitions) {
-      std::set<size_t> aborted_counts;
+      std::vector<partition::AbortedTransactions> aborted;
       for (const auto& machine : world_.machines()) {
         const bool usable = machine->serving() && machine->sound() && !machine->removed();
         const partition::Partition* replica = usable ? machine->broker().PartitionOf(placement->group) : nullptr;
@@ -72,9 +73,11 @@ void TransactionAuditor::CheckReplicas() {
         // A compacted or tiered log is truncated, so a new replica does not pass through the same states.
         if (name == kCompactedTopic || world_.swarm().tiering) continue;
         CheckReplica(placement->group, *replica);
-        aborted_counts.insert(replica->transactions().aborted_count());
+        aborted.push_back(replica->transactions().AbortedIn(Offset{0}, Offset{UINT64_MAX}));
       }
-      if (aborted_counts.size() > 1) unsettled_replica_ = "the replicas of " + name + " have different aborted transactions";
+      if (std::unique(aborted.begin(), aborted.end()) - aborted.begin() > 1) {
+        unsettled_replica_ = "the replicas of " + name + " have different aborted transactions";
+      }
     }
   }
   Soon([this] { CheckReplicas(); });

@@ -11,6 +11,7 @@
 #include "server/rpc/client/fetch_codec.h"
 #include "server/rpc/client/limits.h"
 #include "storage/base/crc32c.h"
+#include "tests/support/flatten.h"
 #include "tests/unit/partition/records.h"
 
 namespace flotilla::rpc::client {
@@ -82,7 +83,7 @@ class FetchBudgetTest : public testing::Test {
       const Answer answer = Fetch(Fetched(from, at.value()), max_bytes);
       answers_.push_back(answer.message_bytes);
       v1::FetchResponse response;
-      EXPECT_TRUE(response.ParseFromString(EncodeFetchResponse({.partitions = {answer.fetched}, .leaders = {}}).Flatten()));
+      EXPECT_TRUE(response.ParseFromString(Flatten(EncodeFetchResponse({.partitions = {answer.fetched}, .leaders = {}}))));
       for (const v1::RecordBatch& batch : response.partitions(0).batches()) {
         EXPECT_EQ(batch.record_count(), batch.records().records_size());
         EXPECT_EQ(batch.crc32c(), crc32c::Value(batch.records().SerializeAsString()));

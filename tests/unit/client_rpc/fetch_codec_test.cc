@@ -6,6 +6,7 @@
 
 #include "flotilla/v1/consume.pb.h"
 #include "storage/base/crc32c.h"
+#include "tests/support/flatten.h"
 #include "tests/unit/partition/records.h"
 
 namespace flotilla::rpc::client {
@@ -59,9 +60,9 @@ TEST(FetchCodecTest, WritesTheVeryBytesOfGeneratedCode) {
 
   const EncodedMessage encoded = EncodeFetchResponse(answer);
   v1::FetchResponse read;
-  ASSERT_TRUE(read.ParseFromString(encoded.Flatten()));
-  EXPECT_EQ(encoded.bytes, encoded.Flatten().size());
-  EXPECT_EQ(read.SerializeAsString(), encoded.Flatten());
+  ASSERT_TRUE(read.ParseFromString(Flatten(encoded)));
+  EXPECT_EQ(encoded.bytes, Flatten(encoded).size());
+  EXPECT_EQ(read.SerializeAsString(), Flatten(encoded));
   ASSERT_EQ(read.partitions_size(), 2);
   ASSERT_EQ(read.partitions(0).batches_size(), 2);
   const v1::RecordBatch& batch = read.partitions(0).batches(0);
@@ -99,7 +100,7 @@ TEST(FetchCodecTest, TheLastStableOffsetIsSentOnlyIfATransactionIsOpen) {
   broker::FetchAnswer answer{.partitions = {Fetched({}), Fetched({})}, .leaders = {}};
   answer.partitions[1].last_stable_offset = Offset{0};
   v1::FetchResponse read;
-  ASSERT_TRUE(read.ParseFromString(EncodeFetchResponse(answer).Flatten()));
+  ASSERT_TRUE(read.ParseFromString(Flatten(EncodeFetchResponse(answer))));
   EXPECT_FALSE(read.partitions(0).has_last_stable_offset());
   EXPECT_TRUE(read.partitions(1).has_last_stable_offset());
 }
@@ -115,12 +116,12 @@ TEST(FetchCodecTest, LargeBatchesShareTheLogsMemory) {
 TEST(FetchCodecTest, AStreamsBatchesAreAFetchedPartition) {
   const broker::FetchedPartition fetched = Fetched({Batch(5, partition::SetOf(3))});
   v1::SubscribeResponse event;
-  ASSERT_TRUE(event.ParseFromString(EncodeSubscribeBatches(fetched).Flatten()));
+  ASSERT_TRUE(event.ParseFromString(Flatten(EncodeSubscribeBatches(fetched))));
   v1::FetchResponse response;
-  ASSERT_TRUE(response.ParseFromString(EncodeFetchResponse({.partitions = {fetched}, .leaders = {}}).Flatten()));
+  ASSERT_TRUE(response.ParseFromString(Flatten(EncodeFetchResponse({.partitions = {fetched}, .leaders = {}}))));
   EXPECT_TRUE(MessageDifferencer::Equals(event.batches(), response.partitions(0)));
   v1::ConsumeResponse consumed;
-  ASSERT_TRUE(consumed.ParseFromString(EncodeConsumeBatches(fetched).Flatten()));
+  ASSERT_TRUE(consumed.ParseFromString(Flatten(EncodeConsumeBatches(fetched))));
   EXPECT_TRUE(MessageDifferencer::Equals(consumed.batches(), response.partitions(0)));
 }
 

@@ -46,7 +46,7 @@ TEST_F(TransactionIndexTest, ATransactionIsOpenFromItsFirstBatchToItsMarker) {
   EXPECT_EQ(index_.OldestOpen()->id, TransactionId{3});
   Commit(3);
   EXPECT_EQ(index_.OldestOpen(), std::nullopt);
-  EXPECT_EQ(index_.aborted_count(), 0u);
+  EXPECT_TRUE(index_.AbortedIn(Offset{0}, end_).empty());
 }
 
 TEST_F(TransactionIndexTest, AMarkerOfATransactionThatIsNotOpenChangesNothing) {
@@ -88,7 +88,9 @@ TEST_F(TransactionIndexTest, EveryWindowAgreesWithTheOutcomeOfEachBatch) {
     index_.ApplyMarker({TransactionId{id}, action == 0 ? TransactionOutcome::kAborted : TransactionOutcome::kCommitted}, end_);
     for (const size_t offset : std::exchange(open[id], {})) aborted[offset] = action == 0;
   }
-  ASSERT_GT(index_.aborted_count(), 10u);
+  std::vector<storage::StateWrite> one_for_each_aborted_range;
+  index_.WriteRows(&one_for_each_aborted_range);
+  ASSERT_GT(one_for_each_aborted_range.size(), 10u);
   for (uint64_t first = 0; first + 5 <= ids.size(); ++first) {
     ASSERT_EQ(IsAborted(ids[first], first), aborted[first]) << first;
     const AbortedTransactions window = index_.AbortedIn(Offset{first}, Offset{first + 5});
@@ -108,7 +110,7 @@ TEST_F(TransactionIndexTest, ARangeIsDroppedOnlyWhenAllOfItIsPassed) {
   index_.DropAbortedBefore(Offset{1});
   EXPECT_TRUE(IsAborted(1, 1));
   index_.DropAbortedBefore(Offset{2});
-  EXPECT_EQ(index_.aborted_count(), 0u);
+  EXPECT_TRUE(index_.AbortedIn(Offset{0}, end_).empty());
 
   std::vector<storage::StateWrite> deletes;
   index_.WriteRows(&deletes);

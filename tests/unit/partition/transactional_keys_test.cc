@@ -158,7 +158,7 @@ TEST(TransactionalKeysTest, AnAbortedTombstoneDeletesNothing) {
   EXPECT_EQ(scene.Lookup("k"), "0:k=1");
   EXPECT_EQ(scene.Lookup("other"), "none");
   EXPECT_THAT(scene.ReadFrom(0), ElementsAre("0:k=1"));
-  EXPECT_EQ(scene.leading().transactions().aborted_count(), 0U);
+  EXPECT_TRUE(scene.leading().transactions().AbortedIn(Offset{0}, Offset{100}).empty());
 }
 
 TEST(TransactionalKeysTest, ARecordBehindAnOpenTransactionReplacesNothingYet) {
@@ -279,17 +279,18 @@ TEST(TransactionalKeysTest, AnIdlePartitionStoresTheKeysOfALargeTransactionAndRe
   scene.Compact();  // the next compaction is minutes away
   std::vector<TestRecord> records(kKeys);
   for (uint64_t i = 0; i < kKeys; ++i) records[i] = {.key = "k" + std::to_string(i), .value = "v"};
+  const auto keys_in_memory = [&scene] { return scene.IndexOf(1).From("", std::nullopt, kKeys).size(); };
   scene.Send(kTransactionA, records);
   scene.cluster.Ticks(2 * kSecond);
-  EXPECT_EQ(scene.IndexOf(1).keys_in_memory(), 0U);
+  EXPECT_EQ(keys_in_memory(), 0U);
   scene.Commit(kTransactionA);
   const LogIndex applied = scene.leading().status().applied;
   scene.cluster.Ticks(2 * kSecond);
   ASSERT_EQ(scene.leading().status().applied, applied);
-  EXPECT_EQ(scene.IndexOf(1).keys_in_memory(), 0U);
+  EXPECT_EQ(keys_in_memory(), 0U);
   scene.cluster.Restart(1);
   EXPECT_EQ(scene.Lookup("k2999"), "3000:k2999=v");
-  EXPECT_EQ(scene.IndexOf(1).keys_in_memory(), 0U) << "nothing was read again";
+  EXPECT_EQ(keys_in_memory(), 0U) << "nothing was read again";
 }
 
 // --- Against a model

@@ -339,10 +339,10 @@ TEST_F(PartitionTransactionsTest, RetentionWaitsForAnOpenTransactionWithoutWriti
   cluster_->Ticks(100);
   EXPECT_EQ(leader().status().applied, applied);
   Abort(kFirst);
-  EXPECT_EQ(leader().transactions().aborted_count(), 1u);
+  EXPECT_TRUE(leader().transactions().IsAborted(kFirst, Offset{1}));
   cluster_->Ticks(100);
   EXPECT_EQ(leader().log_start(), Offset{3});
-  EXPECT_EQ(leader().transactions().aborted_count(), 0u);
+  EXPECT_TRUE(leader().transactions().AbortedIn(Offset{0}, Offset{3}).empty());
 }
 
 // --- Recovery
@@ -372,7 +372,8 @@ TEST_F(PartitionTransactionsTest, ARestartKeepsOpenAndAbortedTransactionsWhereve
     ASSERT_EQ(leader().status().checkpoints == 0, checkpoint_entries == 1000);
     Restart();
     EXPECT_EQ(Read(), "[1,2) next 2");
-    EXPECT_EQ(leader().transactions().aborted_count(), 1u);
+    EXPECT_EQ(leader().transactions().AbortedIn(Offset{0}, Offset{4}),
+              AbortedTransactions({{.id = kFirst, .first_offset = Offset{0}, .end_offset = Offset{1}}}));
     Abort(kSecond);
     EXPECT_EQ(Read(), "[1,2) [3,4) next 4");
   }

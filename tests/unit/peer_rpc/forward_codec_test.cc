@@ -14,6 +14,7 @@
 #include "server/errors/refusal.h"
 #include "storage/base/crc32c.h"
 #include "storage/base/random.h"
+#include "tests/support/flatten.h"
 
 namespace flotilla::rpc {
 namespace {
@@ -102,7 +103,7 @@ Result<DecodedForward> Decode(const std::string& bytes, int piece_bytes = -1) {
 }
 template <typename Operation>
 Operation Again(const ForwardRequest& request) {
-  Result<DecodedForward> got = Decode(EncodeForwardRequest(request).Flatten());
+  Result<DecodedForward> got = Decode(Flatten(EncodeForwardRequest(request)));
   EXPECT_TRUE(got.ok()) << got.status();
   EXPECT_TRUE(got->refusal.ok()) << got->refusal;
   return std::get<Operation>(got->request.operation);
@@ -110,20 +111,19 @@ Operation Again(const ForwardRequest& request) {
 
 TEST(ForwardRequestCodec, WritesWhatGeneratedCodeWrites) {
   for (const std::string& records : {SetOf("x"), SetOf(std::string(5000, 'x'))}) {
-    EXPECT_EQ(EncodeForwardRequest(Append(records)).Flatten(), GeneratedAppend(records).SerializeAsString());
+    EXPECT_EQ(Flatten(EncodeForwardRequest(Append(records))), GeneratedAppend(records).SerializeAsString());
   }
   wire::ForwardStreamRequest fetch = GeneratedPart();
   fetch.mutable_fetch()->mutable_start()->set_offset(0);
   fetch.mutable_fetch()->set_min_bytes(10);
   fetch.mutable_fetch()->set_max_wait_ms(500);
   fetch.mutable_fetch()->set_max_bytes(1 << 20);
-  EXPECT_EQ(EncodeForwardRequest(
-                Part(broker::ForwardFetch{.start = Offset{0}, .min_bytes = 10, .max_wait = milliseconds(500), .max_bytes = 1 << 20}))
-                .Flatten(),
+  EXPECT_EQ(Flatten(EncodeForwardRequest(
+                Part(broker::ForwardFetch{.start = Offset{0}, .min_bytes = 10, .max_wait = milliseconds(500), .max_bytes = 1 << 20}))),
             fetch.SerializeAsString());
   wire::ForwardStreamRequest cancel = GeneratedPart();
   cancel.mutable_cancel();
-  EXPECT_EQ(EncodeForwardRequest(Part(broker::ForwardCancel{})).Flatten(), cancel.SerializeAsString());
+  EXPECT_EQ(Flatten(EncodeForwardRequest(Part(broker::ForwardCancel{}))), cancel.SerializeAsString());
 }
 
 TEST(ForwardRequestCodec, AnAppendKeepsItsTransaction) {
@@ -133,7 +133,7 @@ TEST(ForwardRequestCodec, AnAppendKeepsItsTransaction) {
   wire::ForwardStreamRequest twin = GeneratedAppend(SetOf("x"));
   twin.mutable_append()->set_transaction_id(kLargest);
   twin.mutable_append()->set_from_coordinator(true);
-  EXPECT_EQ(EncodeForwardRequest(request).Flatten(), twin.SerializeAsString());
+  EXPECT_EQ(Flatten(EncodeForwardRequest(request)), twin.SerializeAsString());
   EXPECT_EQ(Again<ForwardAppend>(request).transaction, TransactionId{kLargest});
   EXPECT_TRUE(Again<ForwardAppend>(request).from_coordinator);
 }
@@ -155,7 +155,7 @@ TEST(ForwardRequestCodec, AnAppendToACopyKeepsItsPositionWithAndWithoutABatch) {
   copy.set_append_timestamp_ms(5);
   copy.set_timestamp_type(v1::TIMESTAMP_TYPE_APPEND_TIME);
   copy.set_barrier(true);
-  EXPECT_EQ(EncodeForwardRequest(request).Flatten(), twin.SerializeAsString());
+  EXPECT_EQ(Flatten(EncodeForwardRequest(request)), twin.SerializeAsString());
   EXPECT_EQ(Again<ForwardAppend>(request).copy, append.copy);
   append.batch = partition::EmptyBatch();
   EXPECT_EQ(Again<ForwardAppend>(request).batch.summary.records, 0U);
@@ -168,7 +168,7 @@ TEST(ForwardRequestCodec, MarkersKeepTheirOutcomes) {
   wire::ForwardStreamRequest twin = GeneratedPart();
   twin.mutable_markers()->add_committed(kLargest);
   twin.mutable_markers()->add_aborted(258);
-  EXPECT_EQ(EncodeForwardRequest(request).Flatten(), twin.SerializeAsString());
+  EXPECT_EQ(Flatten(EncodeForwardRequest(request)), twin.SerializeAsString());
   EXPECT_EQ(Again<broker::ForwardMarkers>(request).markers, (std::vector{committed, aborted}));
 }
 
@@ -190,7 +190,7 @@ TEST(ForwardRequestCodec, ReadsKeepTheirIsolationLevel) {
   wire::ForwardStreamRequest twin = GeneratedPart();
   twin.mutable_list_offsets()->set_offset(9);
   twin.set_isolation_level(v1::ISOLATION_LEVEL_READ_UNCOMMITTED);
-  EXPECT_EQ(EncodeForwardRequest(locate).Flatten(), twin.SerializeAsString());
+  EXPECT_EQ(Flatten(EncodeForwardRequest(locate)), twin.SerializeAsString());
   EXPECT_EQ(Again<broker::ForwardLocate>(locate).isolation, kUncommitted);
   EXPECT_EQ(Again<broker::ForwardFetch>(Part(broker::ForwardFetch{.start = Offset{9}, .isolation = kUncommitted})).isolation, kUncommitted);
   EXPECT_EQ(Again<broker::ForwardFetch>(Part(broker::ForwardFetch{.start = Offset{9}})).isolation, IsolationLevel::kReadCommitted);
@@ -209,7 +209,7 @@ TEST(ForwardRequestCodec, WritesEveryPosition) {
     wire::ForwardStreamRequest twin = GeneratedPart();
     *twin.mutable_list_offsets() = twins[i];
     const ForwardRequest request = Part(broker::ForwardLocate{positions[i]});
-    EXPECT_EQ(EncodeForwardRequest(request).Flatten(), twin.SerializeAsString()) << "position " << i;
+    EXPECT_EQ(Flatten(EncodeForwardRequest(request)), twin.SerializeAsString()) << "position " << i;
     EXPECT_EQ(Again<broker::ForwardLocate>(request).position.index(), positions[i].index());
   }
 }
@@ -218,7 +218,7 @@ TEST(ForwardRequestCodec, WritesEveryPosition) {
 TEST(ForwardRequestCodec, ReadsWhatItWrote) {
   const std::string records = SetOf(std::string(5000, 'x'));
   for (const int piece_bytes : {1, 7, 4096, -1}) {
-    const Result<DecodedForward> got = Decode(EncodeForwardRequest(Append(records)).Flatten(), piece_bytes);
+    const Result<DecodedForward> got = Decode(Flatten(EncodeForwardRequest(Append(records))), piece_bytes);
     ASSERT_TRUE(got.ok()) << got.status();
     ASSERT_TRUE(got->refusal.ok()) << got->refusal;
     const ForwardRequest& request = got->request;
@@ -284,7 +284,7 @@ TEST(ForwardRequestCodec, AWrappingSequenceTravelsAsItCame) {
   std::get<ForwardAppend>(request.operation).producer.sequence_wraps = true;
   wire::ForwardStreamRequest twin = GeneratedAppend(SetOf("x"));
   twin.mutable_append()->mutable_batch()->set_sequence_wraps(true);
-  EXPECT_EQ(EncodeForwardRequest(request).Flatten(), twin.SerializeAsString());
+  EXPECT_EQ(Flatten(EncodeForwardRequest(request)), twin.SerializeAsString());
   const Result<DecodedForward> got = Decode(twin.SerializeAsString());
   ASSERT_TRUE(got.ok()) << got.status();
   EXPECT_EQ(std::get<ForwardAppend>(got->request.operation).producer, std::get<ForwardAppend>(request.operation).producer);
@@ -297,7 +297,7 @@ TEST(ForwardRequestCodec, KafkasSequenceRulesReachTheLeader) {
   wire::ForwardStreamRequest twin = GeneratedAppend(SetOf("x"));
   twin.mutable_append()->mutable_batch()->set_accept_unknown_producer(true);
   twin.mutable_append()->mutable_batch()->set_deduplicate_by_sequence(true);
-  EXPECT_EQ(EncodeForwardRequest(request).Flatten(), twin.SerializeAsString());
+  EXPECT_EQ(Flatten(EncodeForwardRequest(request)), twin.SerializeAsString());
   const Result<DecodedForward> got = Decode(twin.SerializeAsString());
   ASSERT_TRUE(got.ok()) << got.status();
   EXPECT_EQ(std::get<ForwardAppend>(got->request.operation).producer, producer);
@@ -344,7 +344,7 @@ TEST(ForwardRequestCodec, DamageIsNamed) {
 
 TEST(ForwardRequestCodec, RandomDamageNeverCrashes) {
   Random random(1);
-  const std::string seed = EncodeForwardRequest(Append(SetOf(std::string(300, 'x')))).Flatten();
+  const std::string seed = Flatten(EncodeForwardRequest(Append(SetOf(std::string(300, 'x')))));
   for (int round = 0; round < 20'000; ++round) {
     std::string bytes = seed.substr(0, 1 + random.Below(seed.size()));
     for (uint64_t i = random.Below(8); i > 0; --i) bytes[random.Below(bytes.size())] = static_cast<char>(random.Below(256));
@@ -405,7 +405,7 @@ wire::ForwardStreamResponse GeneratedFetched(const std::string& records) {
   batch->set_compressed_records(records);
   return twin;
 }
-Bytes Received(const ForwardAnswer& answer, Asked asked = Asked::kOther) { return Bytes(EncodeForwardAnswer(answer, asked).Flatten()); }
+Bytes Received(const ForwardAnswer& answer, Asked asked = Asked::kOther) { return Bytes(Flatten(EncodeForwardAnswer(answer, asked))); }
 
 TEST(ForwardAnswerCodec, WritesWhatGeneratedCodeWrites) {
   const std::string records(5000, 'x');
@@ -530,12 +530,11 @@ TEST(ForwardAnswerCodec, DamageIsNamed) {
 TEST(ForwardAnswerCodec, RandomDamageNeverCrashes) {
   const google::protobuf::LogSilencer silence;  // it tells of each broken UTF-8
   Random random(2);
-  const std::string seed = EncodeForwardAnswer({.id = 7,
-                                                .status = Status(Reason::kNoLeader, "none").With("topic", "logs"),
-                                                .leader = NodeId{2},
-                                                .result = Fetched(std::string(100, 'x'))},
-                                               Asked::kOther)
-                               .Flatten();
+  const std::string seed = Flatten(EncodeForwardAnswer({.id = 7,
+                                                        .status = Status(Reason::kNoLeader, "none").With("topic", "logs"),
+                                                        .leader = NodeId{2},
+                                                        .result = Fetched(std::string(100, 'x'))},
+                                                       Asked::kOther));
   for (int round = 0; round < 20'000; ++round) {
     std::string bytes = seed.substr(0, 1 + random.Below(seed.size()));
     for (uint64_t i = random.Below(8); i > 0; --i) bytes[random.Below(bytes.size())] = static_cast<char>(random.Below(256));

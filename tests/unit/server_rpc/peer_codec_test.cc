@@ -11,6 +11,7 @@
 #include "storage/base/crc32c.h"
 #include "storage/base/random.h"
 #include "tests/support/entry_maker.h"
+#include "tests/support/peer_messages.h"
 #include "tests/unit/server_rpc/generated_twin.h"
 
 namespace flotilla::rpc {
@@ -55,8 +56,8 @@ raft::SnapshotChunk Chunk(std::string data) {
   return chunk;
 }
 
-Result<PeerMessage> Decode(std::string_view bytes) { return DecodePeerMessage(Bytes::Copy(bytes)); }
-std::string Encode(const PeerMessage& bundle) { return EncodePeerMessage(bundle).Flatten(); }
+Result<PeerMessage> Decode(std::string_view bytes) { return DecodePeerMessage(bytes); }
+std::string Encode(const PeerMessage& bundle) { return EncodePeerMessage(bundle); }
 
 // --- One of each kind, against generated code, in both directions
 
@@ -120,10 +121,9 @@ std::vector<PeerMessage> OneOfEach() {
 
 TEST(PeerCodec, WritesTheBytesThatGeneratedCodeWrites) {
   for (const PeerMessage& bundle : OneOfEach()) {
-    const EncodedMessage encoded = EncodePeerMessage(bundle);
-    const std::string flat = encoded.Flatten();
-    EXPECT_EQ(encoded.bytes, flat.size());
-    EXPECT_EQ(flat, Generated(bundle).SerializeAsString()) << Generated(bundle).ShortDebugString();
+    const EncodedMessage encoded = EncodeChannelMessage(bundle);
+    EXPECT_EQ(encoded.bytes, Flatten(encoded).size());
+    EXPECT_EQ(Encode(bundle), Generated(bundle).SerializeAsString()) << Generated(bundle).ShortDebugString();
   }
 }
 
@@ -180,7 +180,7 @@ bool Inside(std::string_view part, std::string_view whole) {
 TEST(PeerCodec, LargePayloadsAreSharedWhenWritten) {
   EntryMaker make(GroupId{7});
   const Bytes large(std::string(100'000, 'x'));
-  const EncodedMessage encoded = EncodePeerMessage(BundleOf(AppendOf({make.Data("small"), make.Data(large), make.Noop()})));
+  const EncodedMessage encoded = EncodeChannelMessage(BundleOf(AppendOf({make.Data("small"), make.Data(large), make.Noop()})));
   ASSERT_EQ(encoded.pieces.size(), 3u);
   EXPECT_EQ(encoded.pieces[1].data(), large.data());
   EXPECT_LT(encoded.pieces[0].size() + encoded.pieces[2].size(), 200u);
@@ -188,8 +188,8 @@ TEST(PeerCodec, LargePayloadsAreSharedWhenWritten) {
 
 TEST(PeerCodec, PayloadsAreSlicesOfWhatWasReceived) {
   EntryMaker make(GroupId{7});
-  const Bytes received(Encode(BundleOf(AppendOf({make.Data(std::string(5000, 'x')), make.Data("y")}))));
-  const Result<PeerMessage> got = DecodePeerMessage(received);
+  const Bytes received(Flatten(EncodeChannelMessage(BundleOf(AppendOf({make.Data(std::string(5000, 'x')), make.Data("y")})))));
+  const Result<PeerMessage> got = DecodeFramedMessage(received);
   ASSERT_TRUE(got.ok()) << got.status();
   for (const storage::Entry& entry : AppendIn(*got).entries) {
     EXPECT_TRUE(Inside(entry.payload.view(), received.view()));
@@ -209,8 +209,8 @@ TEST(PeerCodec, ASmallShareOfALargeBufferIsCopied) {
   EntryMaker large(GroupId{2});
   PeerMessage bundle = BundleOf(AppendOf({small.Data("a"), small.Data("b")}), GroupId{1});
   bundle.messages.push_back(BundleOf(AppendOf({large.Data(std::string(100'000, 'x'))}), GroupId{2}).messages[0]);
-  const Bytes received(Encode(bundle));
-  const Result<PeerMessage> got = DecodePeerMessage(received);
+  const Bytes received(Flatten(EncodeChannelMessage(bundle)));
+  const Result<PeerMessage> got = DecodeFramedMessage(received);
   ASSERT_TRUE(got.ok()) << got.status();
   EXPECT_EQ(AppendIn(*got, 0).entries, AppendIn(bundle, 0).entries);
   EXPECT_FALSE(Inside(AppendIn(*got, 0).entries[0].payload.view(), received.view()));
@@ -228,7 +228,7 @@ void ExpectCorrupt(const Result<PeerMessage>& got, const std::string& what) {
 TEST(PeerCodec, DamageIsNamed) {
   ExpectCorrupt(Decode("\xff"), "a broken tag");
   ExpectCorrupt(Decode(std::string("\0", 1)), "a broken tag");
-  ExpectCorrupt(Decode("\x08"), "byte 1, field 1: a broken number");
+  ExpectCorrupt(Decode("\x08"), "byte 3, field 1: a broken number");
   ExpectCorrupt(Decode("\x08\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01"), "a broken number");
   ExpectCorrupt(Decode("\x0a\x00"), "wire type 2, not 0");
   ExpectCorrupt(Decode("\x1a"), "a broken length");
@@ -384,7 +384,7 @@ TEST(PeerCodec, NobodySpeaksForAnother) {
 // --- Limits
 
 TEST(PeerCodec, ABundleHasALargestSize) {
-  ExpectCorrupt(Decode(std::string(limits::kPeerMessageBytesMax + 1, '\0')), "16777217 bytes; the limit is 16777216");
+  ExpectCorrupt(DecodeFramedMessage(Bytes(std::string(limits::kPeerMessageBytesMax + 1, '\0'))), "16777217 bytes; the limit is 16777216");
 }
 
 TEST(PeerCodec, TheLargestEntryPasses) {
@@ -468,9 +468,9 @@ TEST(PeerCodec, ANumberOf32BitsIsNotCut) {
 // Whoever adds to it must not come out at 0.
 TEST(PeerCodec, TermsIndexesAndOffsetsHaveALargest) {
   const raft::VoteRequest next{.campaign_term = Term{kLargestCount + 1}};
-  ExpectCorrupt(Decode(EncodePeerMessage(BundleOf(next)).Flatten()), "the number 4611686018427387905 is above");
-  EXPECT_FALSE(Decode(EncodePeerMessage(BundleOf(raft::TimeoutNow{}, GroupId{7}, Term{kLargest})).Flatten()).ok());
-  EXPECT_FALSE(Decode(EncodePeerMessage(BundleOf(raft::Heartbeat{.commit = LogIndex{kLargest}})).Flatten()).ok());
+  ExpectCorrupt(Decode(Encode(BundleOf(next))), "the number 4611686018427387905 is above");
+  EXPECT_FALSE(Decode(Encode(BundleOf(raft::TimeoutNow{}, GroupId{7}, Term{kLargest}))).ok());
+  EXPECT_FALSE(Decode(Encode(BundleOf(raft::Heartbeat{.commit = LogIndex{kLargest}}))).ok());
 }
 
 TEST(PeerCodecDeathTest, ASnapshotInstallIsNotSent) {
@@ -487,9 +487,9 @@ TEST(Channel, CarriesMessages) {
 
   wire::OpenChannelRequest twin;
   *twin.mutable_message() = Generated(bundle);
-  EXPECT_EQ(encoded.Flatten(), twin.SerializeAsString());
+  EXPECT_EQ(Flatten(encoded), twin.SerializeAsString());
 
-  const Bytes received(encoded.Flatten());
+  const Bytes received(Flatten(encoded));
   const Result<ChannelContent> got = DecodeChannelContent(received);
   ASSERT_TRUE(got.ok()) << got.status();
   const auto* message = std::get_if<PeerMessage>(&*got);
@@ -507,7 +507,7 @@ TEST(Channel, CarriesAHello) {
   const auto* hello = std::get_if<EncodedHello>(&*got);
   ASSERT_NE(hello, nullptr);
   EXPECT_EQ(hello->bytes.view(), twin.hello().SerializeAsString());
-  EXPECT_EQ(EncodeChannelHello(*hello).Flatten(), twin.SerializeAsString());
+  EXPECT_EQ(Flatten(EncodeChannelHello(*hello)), twin.SerializeAsString());
 }
 
 TEST(Channel, RefusesWhatIsNeither) {
@@ -520,7 +520,7 @@ TEST(Channel, RefusesWhatIsNeither) {
 
 TEST(Channel, ChecksItsMessages) {
   EntryMaker make(GroupId{8});
-  const std::string bytes = EncodeChannelMessage(BundleOf(AppendOf({make.Data("a")}), GroupId{7})).Flatten();
+  const std::string bytes = Flatten(EncodeChannelMessage(BundleOf(AppendOf({make.Data("a")}), GroupId{7})));
   EXPECT_EQ(DecodeChannelContent(Bytes::Copy(bytes)).status().reason(), Reason::kCorruptMessage);
 }
 
