@@ -23,6 +23,7 @@ flotilla_library(
           rocks_status.cc
           rocks_store.cc
           rows.cc
+          small_tables.cc
           stopped_store.cc
           sweeper.cc
           table_pointers.cc

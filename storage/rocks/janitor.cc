@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "storage/rocks/rows.h"
+#include "storage/rocks/small_tables.h"
 
 namespace flotilla::storage {
 namespace {
@@ -102,6 +103,7 @@ void Janitor::Run() {
     if (work.stop) return;
     if (work.job) Reclaim(*work.job);
     if (work.position || Time::now() >= check_at_) CheckFreeSpace();
+    if (Time::now() >= merge_at_) MergeNextFamily();
     if (work.position) FlushPinned(*work.position);
     if (!work.sweep.empty()) BeginSweep(work.sweep);
     if (!work.job && sweeper_.active()) ContinueSweep();
@@ -146,6 +148,11 @@ void Janitor::CheckFreeSpace() {
   if (scarce_) ReleaseWal();
   ballast_.Adjust(scarce_);
   check_at_ = Time::now() + kCheckEvery;
+}
+
+void Janitor::MergeNextFamily() {
+  if (!scarce_) MergeSmallTables(engine_, kFirstLogFamily + static_cast<Family>(merge_turns_++ % engine_.log_families()));
+  merge_at_ = Time::now() + kCheckEvery;
 }
 
 // Only files of the log are deleted. One of the other families may hold the range tombstone that hides rows of a lower level, which a

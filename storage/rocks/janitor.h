@@ -7,7 +7,8 @@
 // That leaves deleted rows in tables that they share with live ones, and in the WAL. They are dropped whenever such a table is written
 // again (log_filter.h). A sweep sees to that, a while later and for many trims at a time: sweeper.h. Payloads in kept files: kept_space.h.
 //
-// Once a second the janitor checks the free space, for the compaction brake, the ballast, and flushes.
+// Once a second the janitor checks the free space, for the compaction brake, the ballast, and flushes. It also merges the small tables of
+// one log family: small_tables.h.
 #pragma once
 
 #include <chrono>
@@ -73,6 +74,7 @@ class Janitor {
   void RequestSweep(Family family) FLOTILLA_REQUIRES(mutex_);
   Time::time_point SweepTime() const FLOTILLA_REQUIRES(mutex_);
   void CheckFreeSpace();
+  void MergeNextFamily();
   void Reclaim(const ReclaimJob& job) FLOTILLA_EXCLUDES(mutex_);
   void BeginSweep(const std::set<Family>& families);
   void ContinueSweep() FLOTILLA_EXCLUDES(mutex_);
@@ -97,6 +99,8 @@ class Janitor {
   bool scarce_ = false;
   bool wal_check_due_ = false;  // after the sweep, when the deleted rows no longer count as data
   Time::time_point check_at_;
+  Time::time_point merge_at_;
+  uint64_t merge_turns_ = 0;
   SpaceProblems stuck_in_tables_;
   SpaceProblems stuck_in_wal_;
 

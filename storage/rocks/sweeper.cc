@@ -124,14 +124,8 @@ void Sweeper::Compact(Family family, const TableRun& run, const TableUsage& usag
     const Status verified = VerifyChecksums(engine_, run);
     if (!verified.ok() && engine_.HasTables(run.tables)) return Stuck(family, usage.deleted_bytes, std::string(verified.message()));
   }
-  std::vector<std::string> names;
-  names.reserve(run.tables.size());
-  for (const rocksdb::SstFileMetaData& table : run.tables) names.push_back(table.name);
-  rocksdb::CompactionOptions options;
-  options.compression = rocksdb::kNoCompression;
-  if (run.level != 0) options.output_file_size_limit = kTableBytesTarget;
-  const rocksdb::Status status = engine_.db().CompactFiles(options, engine_.family(family), names, run.level);
-  VLOG(1) << "sweep family=" << engine_.family(family)->GetName() << " level=" << run.level << " tables=" << names.size()
+  const rocksdb::Status status = CompactInLevel(engine_, family, run);
+  VLOG(1) << "sweep family=" << engine_.family(family)->GetName() << " level=" << run.level << " tables=" << run.tables.size()
           << " live_bytes=" << usage.live_bytes << " deleted_bytes=" << usage.deleted_bytes << " status=" << status.ToString();
   if (status.ok()) {
     outcome_.freed_bytes += usage.deleted_bytes;

@@ -127,6 +127,16 @@ Status VerifyChecksums(Engine& engine, const TableRun& run) {
   return {};
 }
 
+rocksdb::Status CompactInLevel(Engine& engine, Family family, const TableRun& run) {
+  std::vector<std::string> names;
+  names.reserve(run.tables.size());
+  for (const rocksdb::SstFileMetaData& table : run.tables) names.push_back(table.name);
+  rocksdb::CompactionOptions options;
+  options.compression = rocksdb::kNoCompression;
+  if (run.level != 0) options.output_file_size_limit = kTableBytesTarget;
+  return engine.db().CompactFiles(options, engine.family(family), names, run.level);
+}
+
 uint64_t LargestCompactionBytes(const rocksdb::ColumnFamilyMetaData& family) {
   uint64_t largest = 0;
   // Level 0 is compacted as a whole, into level 1.

@@ -34,6 +34,8 @@ struct TableUsage {
 Result<TableUsage> MeasureUsage(Engine& engine, Family family, const TableRun& run, const DeletedRanges& deleted);
 // Reads everything. A compaction that meets a damaged block would stop the node.
 Status VerifyChecksums(Engine& engine, const TableRun& run);
+// Rewrites the tables without their deleted rows. Verify their checksums first.
+rocksdb::Status CompactInLevel(Engine& engine, Family family, const TableRun& run);
 
 // What one compaction may write. The other half is for flushes, the WAL, and a second compaction.
 inline uint64_t CompactionBudget(uint64_t free_bytes) { return free_bytes / 2; }

@@ -317,6 +317,25 @@ TEST_F(RocksStoreTest, AnIdleGroupDoesNotPinTheWal) {
   EXPECT_EQ(store_->Bounds(kOther)->last_index(), LogIndex{1});
 }
 
+TEST_F(RocksStoreTest, TheSmallTablesOfASlowLogAreMerged) {
+  constexpr uint64_t kEntries = 40;
+  options_.log_families = 1;
+  Open();
+  Create(kGroup);
+  EntryMaker make(kGroup);
+  std::vector<Entry> written;
+  while (written.size() < kEntries) {
+    written.push_back(make.Data(std::string(1000, 'x')));
+    ASSERT_TRUE(Write({.group = kGroup, .entries = {written.back()}}).ok());
+    Reopen();  // flushes
+  }
+  const auto is_table = [](const std::filesystem::path& file) { return file.extension() == ".sst"; };
+  EXPECT_TRUE(
+      Eventually([&] { return std::ranges::count_if(std::filesystem::directory_iterator(options_.directory + "/db"), is_table) < 20; }));
+  Reopen();
+  EXPECT_EQ(*store_->Read(kGroup, LogIndex{1}, LogIndex{kEntries + 1}, {}), written);
+}
+
 TEST_F(RocksStoreTest, SmallWritesToEveryFamilyFlushNothingFromTheSmallestWriteBuffer) {
   options_ = {.directory = options_.directory, .write_buffer_bytes = 16 * limits::kMiB};
   Open();
