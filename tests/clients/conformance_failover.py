@@ -90,7 +90,7 @@ class FailureDetectorTest(OnNodes):
             reader.ask("poll")
         self.assert_written(node.client.write(self.topic, b"after"))
         self.assertEqual(reader.poll(1), ["0 1 after"])
-        self.assertEqual(proxy.accepted, 1)
+        self.assertNotIn(1, proxy.ended)  # a late probe may open a second connection
 
     @in_each_language()
     def test_a_node_that_answers_each_probe_late_causes_no_reconnects(self):

@@ -14,6 +14,7 @@ class Proxy:
         self._listener = socket.create_server((host, port))
         self.address = f"{host}:{self._listener.getsockname()[1]}"
         self.accepted = 0  # connections
+        self.ended = set()  # of these, by their numbers from 1
         self.refused = 0  # connections, while it was down
         self._target = target.rsplit(":", 1)
         self._bytes_per_s = bytes_per_s
@@ -60,9 +61,9 @@ class Proxy:
                 server = socket.create_connection(self._target)
                 self._sockets += [client, server]
                 for way in ((client, server, None), (server, client, self._bytes_per_s)):
-                    threading.Thread(target=self._copy, args=way, daemon=True).start()
+                    threading.Thread(target=self._copy, args=(self.accepted, *way), daemon=True).start()
 
-    def _copy(self, source, sink, bytes_per_s):
+    def _copy(self, number, source, sink, bytes_per_s):
         with contextlib.suppress(OSError):
             sink.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             while data := source.recv(4096 if bytes_per_s else 65536):
@@ -72,6 +73,7 @@ class Proxy:
                     with self._link:
                         time.sleep(len(data) / bytes_per_s)
                 sink.sendall(data)
+        self.ended.add(number)
         _shut_down(source, sink)
 
 
