@@ -56,6 +56,8 @@ Status ForeignId(NodeId claimed, const Uuid& ours, const Uuid& theirs, std::stri
 // A node whose data says an id has to be the node that was given it.
 Status CheckClaim(const RegisterNode& request, const Node* known, const Image& image) {
   if (request.claimed == NodeId{}) return {};
+  // Also if its UUID is known: a delayed retry of its first registration may have got another id since.
+  if (image.WasRemoved(request.claimed)) return RemovedForGood(request.claimed, image);
   const Uuid& uuid = request.description.uuid;
   const std::string claims = "the node with UUID " + uuid.ToString() + " claims id " + std::to_string(request.claimed.value());
   if (known != nullptr) {
@@ -63,7 +65,6 @@ Status CheckClaim(const RegisterNode& request, const Node* known, const Image& i
     return ForeignId(request.claimed, uuid, uuid, claims + ", but it is " + Describe(*known) + "; its data directory was tampered with");
   }
   const Node* owner = image.FindNode(request.claimed);
-  if (image.WasRemoved(request.claimed)) return RemovedForGood(request.claimed, image);
   if (owner == nullptr) {
     return ForeignId(request.claimed, Uuid(), uuid, claims + ", which was never given; " + kRejoinAdvice);
   }

@@ -294,6 +294,11 @@ void Movers::CleanUp() {
   world_.events().After(kCleanUpEvery, [this] { CleanUp(); });
   if (image() == nullptr) return;
   NameLivingSeeds();
+  for (const NodeId node : world_.never_started) {
+    v1::RemoveNodeRequest request;
+    request.set_node_id(static_cast<int32_t>(node.value()));
+    if (image()->FindNode(node) != nullptr) Ask("/flotilla.v1.ClusterService/RemoveNode", request.SerializeAsString(), "node removed");
+  }
   if (world_.swarm().operations.resize != 0) LowerUnreachableFactors();
   // Where all disks are sick no leader of the metadata stays for long enough to find out how large everything is.
   if (image()->balancing && world_.swarm().sick_disks == SickDisks::kAll) {

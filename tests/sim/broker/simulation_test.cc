@@ -86,6 +86,7 @@ constexpr uint64_t kSeedsThatFoundSomething[] = {
     90000523,  // the run ended after a node had applied a topic's deletion, and before the replica's deletion was synced
 
     6091068,    // the final check repeated a topic's creation after a deletion with an unknown outcome
+    10000082,   // a delayed registration gave a removed node another id, and the node never learned of its removal
     22516777,   // a conditional write got a non-retriable error when the leader's disk failed
     26088000,   // two nodes that are no seeds were initialized concurrently, and each created a cluster
     41236468,   // a node that is no seed persisted its init plan and crashed; a second init left it out

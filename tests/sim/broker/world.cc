@@ -90,6 +90,8 @@ void World::OnRemoved(Machine& machine) {
   tally_.Add("removed node stopped");
   if (moves_.newest() == nullptr || !moves_.newest()->WasRemoved(node)) {
     verdict_.Violated("only removed nodes say that they are", "machine ", machine.place(), " is node ", node, ", which is in the cluster");
+  } else if (const metadata::Node* again = moves_.newest()->FindNode(machine.uuid())) {
+    never_started.insert(again->id);
   }
 }
 

@@ -61,6 +61,8 @@ class World final : private MachineOwner, private PeerDirectory {
   // Nodes that lost their disks: they never come back.
   std::set<NodeId> ghosts;
   bool IsGhost(NodeId node) const { return ghosts.contains(node); }
+  // Nodes that a delayed registration made of a machine whose node had been removed. They never start, and operators remove them.
+  std::set<NodeId> never_started;
   // Some machine that serves and is not removed; once all is healed there is one.
   Machine& OneInService();
   // The highest time that any machine's wall clock has shown, and the lowest that one shows now.

@@ -276,6 +276,13 @@ TEST_F(NodeChangesTest, ARemovedNodeDoesNotComeBackWithItsData) {
   EXPECT_EQ(scene_.Join(44), NodeId{5});
 }
 
+TEST_F(NodeChangesTest, ANodeLearnsOfItsRemovalAlthoughADelayedRegistrationGotAnotherId) {
+  scene_.SetAlive(4, false);
+  ASSERT_TRUE(Remove(4).ok());
+  ASSERT_EQ(scene_.Join(4), NodeId{5});
+  EXPECT_EQ(ReasonOf(scene_.Register({.cluster = UuidOf(1000), .claimed = NodeId{4}, .description = NodeCalled(4)})), "NODE_REMOVED");
+}
+
 TEST_F(NodeChangesTest, WhatIsDecommissionedAndHasNothingLeftGoesByItself) {
   ASSERT_TRUE(Decommission(4).ok());
   const auto due = [&](const std::vector<NodeId>& voters) {
