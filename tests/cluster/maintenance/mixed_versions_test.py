@@ -115,7 +115,8 @@ class MixedVersionsTest(unittest.TestCase):
         provider, first, released_cli = self.enterContext(MockProvider()), cluster.nodes[0], self.folder / "usr/bin/flotilla"
         for command in (f"auth provider add corp --issuer {provider.issuer} --audience {AUDIENCE} --role staff=readers",
                         "acl grant role:readers read topic:orders", "acl grant role:readers read topic:_schemas",
-                        "topic create orders -p 1 " + " ".join(f"--set {name}={value}" for name, value in EVICT_AT_ONCE.items())):
+                        "topic create orders -p 1 " + " ".join(f"--set {name}={value}" for name, value in EVICT_AT_ONCE.items()),
+                        "consume orders --group starts-the-coordinators --until-end"):
             self.flotilla(first, *command.split(), program=released_cli)
         (self.folder / "token").write_text(provider.token("ann", lifetime_s=3600, groups=["staff"]))
         as_ann = {**secured.anonymous, "FLOTILLA_TOKEN_FILE": str(self.folder / "token")}
