@@ -29,7 +29,8 @@ early = "select count(*) from read_parquet(?) where timestamp < timestamptz '197
 ranges = "select stats_min_value, stats_max_value from parquet_metadata(?) where path_in_schema = 'offset' and row_group_id = 1"
 statistics = pyarrow.parquet.read_metadata(parquet).row_group(0).column(3).statistics
 facts = [duckdb.execute(early, [parquet]).fetchone()[0], duckdb.execute(ranges, [parquet]).fetchone()[1], statistics.min_raw]
-one_type = [[row[name] and row[name]["base64"] for name in ("key", "value")] for row in pyarrow.json.read_json(base64_lines).to_pylist()]
+typed = pyarrow.json.read_json(base64_lines, pyarrow.json.ReadOptions(use_threads=False))
+one_type = [[row[name] and row[name]["base64"] for name in ("key", "value")] for row in typed.to_pylist()]
 print(json.dumps([*rows, late, duckdb.execute("select count(*) from read_json(?)", [lines]).fetchone()[0], facts, one_type]))
 """
 
