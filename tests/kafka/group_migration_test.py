@@ -57,6 +57,11 @@ class KafkaTest(Scenarios, EngineScene):
         self.kafka.create_topic(self.topic, PARTITIONS)
         return self.kafka.address
 
+    def test_librdkafka_cooperative(self):
+        """Kafka refuses the user data of these assignments."""
+        with self.assertRaisesRegex(AssertionError, "ConsumerGroupHeartbeat fatal error: Broker: The group id does not exist"):
+            super().test_librdkafka_cooperative()
+
 
 if __name__ == "__main__":
     main()

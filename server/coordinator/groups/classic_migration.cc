@@ -40,9 +40,11 @@ bool ClassicGroup::MayMigrate() const {
 
 Status ClassicGroup::CheckUpgrade() const {
   if (!MayMigrate() || row().protocol_type() != kConsumerProtocolType) return group_.CheckNotClassic();
+  // librdkafka copies each subscription's user data into the assignment, where this assignor never reads it.
+  const bool ignores_user_data = row().protocol() == "cooperative-sticky";
   for (const auto& [id, member] : group_.members_) {
     const std::string& assignment = member.row.classic().assignment();
-    if (ReportedPartitions(member.row) && (assignment.empty() || IsPlainAssignment(assignment))) continue;
+    if (ReportedPartitions(member.row) && (assignment.empty() || ignores_user_data || IsPlainAssignment(assignment))) continue;
     return InconsistentProtocol(group_.name(), "cannot be upgraded to the consumer protocol, because classic member " + Quoted(id) +
                                                    " has custom assignor data; switch to an assignor such as range, or stop all members");
   }

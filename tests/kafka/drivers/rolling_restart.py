@@ -81,7 +81,9 @@ def exit_at_once(*failure):
 
 
 sys.excepthook = exit_at_once
-members.extend(Member(number, "classic") for number in range(MEMBERS))
+members.append(Member(0, "classic"))
+run_until("the first member owns all partitions", lambda: len(owners) == PARTITIONS)  # the sticky assignor has user data from now on
+members.extend(Member(number, "classic") for number in range(1, MEMBERS))
 run_until_balanced("CLASSIC")
 for protocol in ("consumer", "classic"):
     for number in range(MEMBERS):

@@ -297,6 +297,16 @@ TEST_F(ClassicMigrationTest, UserDataInAnAssignmentPreventsTheUpgrade) {
   EXPECT_EQ(RefusalOf(Step(modern_)), Refusal::kInconsistentGroupProtocol);
 }
 
+TEST_F(ClassicMigrationTest, TheUserDataOfTheCooperativeStickyAssignorDoesNotPreventTheUpgrade) {
+  classic_.protocols = {"cooperative-sticky"};
+  ASSERT_TRUE(Step(classic_).ok());
+  ClassicSync sync = SyncCallOf(classic_);
+  sync.assignments[classic_.id].bytes = "\0\0\0\0\0\0\0\0\0\5owned"s;
+  ASSERT_TRUE(Classic().Sync(sync, now()).ok());
+  EXPECT_TRUE(Step(modern_).ok());
+  EXPECT_FALSE(group().IsActiveClassic());
+}
+
 TEST_F(ClassicMigrationTest, AJoinOverTheLimitLeavesTheClassicGroupStable) {
   Settle(classic_);
   CreateTopic("huge", limits::kPartitionsMax);
