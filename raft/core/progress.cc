@@ -2,15 +2,6 @@
 
 namespace flotilla::raft {
 
-const char* ProgressStateName(ProgressState state) {
-  switch (state) {
-    case ProgressState::kProbe: return "probe";
-    case ProgressState::kReplicate: return "replicate";
-    case ProgressState::kSnapshot: return "snapshot";
-  }
-  return "?";
-}
-
 void Inflight::Add(LogIndex last, size_t bytes) {
   sent_.push_back({last, bytes});
   bytes_ += bytes;

@@ -14,7 +14,6 @@
 namespace flotilla::raft {
 
 enum class ProgressState : uint8_t { kProbe, kReplicate, kSnapshot };
-const char* ProgressStateName(ProgressState state);
 
 // Appends sent and not yet answered, oldest first.
 class Inflight {

@@ -4,6 +4,8 @@
 #include <functional>
 #include <map>
 
+#include "tests/support/progress_state_name.h"
+
 namespace flotilla::raft::scenario {
 namespace {
 

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "tests/support/progress_state_name.h"
+
 namespace flotilla::sim::broker {
 
 using flotilla::broker::Leader;

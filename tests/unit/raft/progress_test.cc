@@ -76,7 +76,6 @@ TEST(ProgressTest, ASnapshotForgetsWhatWasOnItsWay) {
   EXPECT_EQ(progress.state, ProgressState::kSnapshot);
   EXPECT_FALSE(progress.awaiting());
   EXPECT_FALSE(progress.fetching);
-  EXPECT_STREQ(ProgressStateName(progress.state), "snapshot");
 }
 
 }  // namespace
