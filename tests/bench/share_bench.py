@@ -15,12 +15,13 @@ from argument_types import positive
 HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
 RATE, RATE_JOBS = 1000, 5000
+WARM_UP_ROUNDS = 3  # Kafka's throughput and latency improve until its JVMs have compiled the code of share groups
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--build", type=pathlib.Path, default=ROOT / "build/release", metavar="DIR")
-    parser.add_argument("--rounds", type=positive, default=3, help="after one that warms the JVMs up; default: %(default)s")
+    parser.add_argument("--rounds", type=positive, default=3, help="after the warm-up; default: %(default)s")
     parser.add_argument("--jobs", type=positive, default=400_000, help="of the backlog; default: %(default)s")
     options = parser.parse_args()
     folders = ("client/examples/python", "tests/cluster", "tests/kafka")
@@ -46,11 +47,11 @@ def main() -> None:
             print(address, name, jobs, rate, file=load.stdin, flush=True)
             return [float(word) for word in load.stdout.readline().split()]
 
-        for number in range(options.rounds + 1):
+        for number in range(WARM_UP_ROUNDS + options.rounds):
             for system, address in systems[::1 if number % 2 else -1]:
                 row = [run(address, f"backlog-{number}", options.jobs, 0)[0], *run(address, f"steady-{number}", RATE_JOBS, RATE)[1:]]
                 print(system, *(f"{figure:.1f}" for figure in row), file=sys.stderr, flush=True)
-                figures[system] += [row] if number else []
+                figures[system] += [row] if number >= WARM_UP_ROUNDS else []
 
     print("| Share groups | Flotilla gateway | Kafka | Ratio |\n| --- | --- | --- | --- |")
     for column, title in enumerate(("a backlog, jobs/s", f"produce to delivery at {RATE:,}/s, p50, ms", "the same, p99, ms")):
