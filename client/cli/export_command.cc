@@ -82,19 +82,23 @@ class ExportFile {
   std::ostream out_{&*buffer_};
 };
 
-std::vector<copy::ParquetColumn> ExportColumns() {
+std::vector<copy::ParquetColumn> ExportColumns(bool with_schemas) {
   using Type = copy::ParquetType;
-  return {{.name = "topic", .type = Type::kText},
-          {.name = "partition", .type = Type::kInt32},
-          {.name = "offset", .type = Type::kInt64},
-          {.name = "timestamp", .type = Type::kTimestampMillis},
-          {.name = "key", .type = Type::kBytes, .optional = true},
-          {.name = "value", .type = Type::kBytes, .optional = true},
-          {.name = "headers", .type = Type::kText, .optional = true}};
+  std::vector<copy::ParquetColumn> columns = {{.name = "topic", .type = Type::kText},
+                                              {.name = "partition", .type = Type::kInt32},
+                                              {.name = "offset", .type = Type::kInt64},
+                                              {.name = "timestamp", .type = Type::kTimestampMillis},
+                                              {.name = "key", .type = Type::kBytes, .optional = true},
+                                              {.name = "value", .type = Type::kBytes, .optional = true},
+                                              {.name = "headers", .type = Type::kText, .optional = true}};
+  if (with_schemas) {
+    for (const char* name : {"key_schema", "value_schema"}) columns.push_back({.name = name, .type = Type::kText, .optional = true});
+  }
+  return columns;
 }
 
 void AddExportRow(copy::ParquetWriter& file, const std::string& topic, int32_t partition, const client::RecordCursor& record,
-                  const DecodedRecord& decoded) {
+                  const DecodedRecord& decoded, bool with_schemas) {
   file.AddBytes(topic);
   file.AddNumber(partition);
   file.AddNumber(record.offset());
@@ -103,6 +107,9 @@ void AddExportRow(copy::ParquetWriter& file, const std::string& topic, int32_t p
   file.AddBytes(decoded.value.json.empty() ? record.value() : decoded.value.json);
   const std::string headers = record.headers_count() == 0 ? "" : HeadersJson(record);
   file.AddBytes(headers.empty() ? std::nullopt : std::optional<std::string_view>(headers));
+  if (with_schemas) {
+    for (const DecodedPart* part : {&decoded.key, &decoded.value}) file.AddBytes(SchemaJson(*part));
+  }
 }
 
 client::Result<copy::ExportOptions> ExportOptionsOf(Session& session, const ExportArguments& arguments) {
@@ -125,10 +132,11 @@ client::Result<int64_t> WriteExport(Session& session, copy::Source& source, cons
   if (client::Error error = CheckTopicsFound(arguments.topics, topics); !error.ok()) return error;
   std::ostream& out = file != nullptr ? file->out() : session.out();
   std::optional<copy::ParquetWriter> parquet;
-  if (arguments.parquet()) parquet.emplace(out, ExportColumns());
+  const bool with_schemas = arguments.decoding.uses_schemas();
+  if (arguments.parquet()) parquet.emplace(out, ExportColumns(with_schemas));
   const copy::RecordWriter write = [&](const std::string& topic, int32_t partition, const client::RecordCursor& record) {
     const DecodedRecord& decoded = arguments.decoder->Decode(topic, partition, record);
-    if (parquet) AddExportRow(*parquet, topic, partition, record, decoded);
+    if (parquet) AddExportRow(*parquet, topic, partition, record, decoded, with_schemas);
     else if (arguments.base64) out << Base64RecordJson(topic, partition, record, decoded) << '\n';
     else out << RecordJson(topic, partition, record, SIZE_MAX, decoded) << '\n';
     if (out) return client::Error();

@@ -39,6 +39,8 @@ struct DecodeFlags {
   bool integer_key = false;
   std::vector<std::string> integer_headers;
   RegistryOptions registry;
+
+  bool uses_schemas() const { return decode || !schema_file.empty() || !key_schema_file.empty(); }
 };
 void AddDecodeFlags(Command command, DecodeFlags& flags);
 

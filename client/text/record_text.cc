@@ -33,6 +33,12 @@ struct RecordJsonWriter {
     AppendJsonString(bytes->substr(0, size), json);
   }
 
+  void Schema(const DecodedPart& decoded, bool is_cut) {
+    json.append("{").append(decoded.schema);
+    if (!decoded.branches.empty() && !is_cut) json.append(R"(,"branches":{)").append(decoded.branches).append("}");
+    json.append(is_cut ? R"(,"truncated":true})" : "}");
+  }
+
   void Part(std::string_view name, std::optional<std::string_view> bytes, const DecodedPart& decoded) {
     const bool is_cut = !decoded.schema.empty() && decoded.json.size() > truncate_bytes;
     json.append(",\"").append(name).append("\":");
@@ -40,9 +46,8 @@ struct RecordJsonWriter {
     else json += decoded.json;
     has_integers = has_integers || (!decoded.json.empty() && decoded.schema.empty());
     if (!decoded.schema.empty()) {
-      json.append(",\"").append(name).append("_schema\":{").append(decoded.schema);
-      if (!decoded.branches.empty() && !is_cut) json.append(R"(,"branches":{)").append(decoded.branches).append("}");
-      json.append(is_cut ? R"(,"truncated":true})" : "}");
+      json.append(",\"").append(name).append("_schema\":");
+      Schema(decoded, is_cut);
     }
     if (decoded.error.empty()) return;
     json.append(",\"").append(name).append("_error\":");
@@ -265,6 +270,13 @@ std::string Base64RecordJson(std::string_view topic, int32_t partition, const cl
 std::string HeadersJson(const client::RecordCursor& record) {
   RecordJsonWriter writer;
   writer.Headers(record, {});
+  return writer.json;
+}
+
+std::optional<std::string> SchemaJson(const DecodedPart& decoded) {
+  if (decoded.schema.empty()) return std::nullopt;
+  RecordJsonWriter writer;
+  writer.Schema(decoded, /*is_cut=*/false);
   return writer.json;
 }
 

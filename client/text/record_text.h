@@ -65,6 +65,8 @@ std::string RecordJson(std::string_view topic, int32_t partition, const client::
 std::string Base64RecordJson(std::string_view topic, int32_t partition, const client::RecordCursor& record, const DecodedRecord& decoded);
 // The array "headers" of that object.
 std::string HeadersJson(const client::RecordCursor& record);
+// Its object "key_schema" or "value_schema", if the part has a schema.
+std::optional<std::string> SchemaJson(const DecodedPart& decoded);
 
 // What key_schema or value_schema says of JSON that is to be encoded again.
 struct DecodingNotes {

@@ -9,6 +9,7 @@ from gateway_scene import produce
 from kafka_records import raw_produce, record_batch, record_errors, varint
 from kafka_wire import int32
 from nodes import wait_until
+from parquet_pages import read_rows
 from scene import main
 from schema_scene import ORDER, ORDER_FIELDS, SchemaScene, avro, avro_order, framed, json_lines, json_schema, protobuf
 from secured import run_cli
@@ -88,6 +89,16 @@ class SchemaProducersTest(SchemaScene):
         self.flotilla("produce", self.topic, "--jsonl", "--subject", self.subject, "--key-subject", f"{self.topic}-key", typed=line)
         self.assertEqual([(record.key, record.value) for _, record in self.client.read(self.topic)[0]], [(key, value)] * 2)
         self.assert_refused(self.post('{"id": 7}', f"subject={self.subject}"), 400, "INVALID_RECORD", "fits both")
+
+    def test_a_parquet_export_names_the_branch_of_a_union(self):
+        self.create_topic()
+        events = [json.loads(avro(("id", "long"), name=name)["schema"]) for name in ("OrderPlaced", "OrderCancelled")]
+        schema_id = self.register(self.subject, {"schema": json.dumps(events)})
+        self.write(*(framed(schema_id, varint(branch) + varint(7)) for branch in (1, 0)))
+        file = self.files / "events.parquet"
+        self.flotilla("export", self.topic, "--decode", "--to", str(file))
+        rows = [(value, key_schema, json.loads(schema)["branches"]) for *_, value, _, key_schema, schema in read_rows(file, decoded=True)]
+        self.assertEqual(rows, [(b'{"id":7}', None, {"": "OrderCancelled"}), (b'{"id":7}', None, {"": "OrderPlaced"})])
 
     def test_a_promoted_primitive_takes_the_first_branch_that_fits(self):
         self.create_topic()

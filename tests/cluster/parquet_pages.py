@@ -38,12 +38,13 @@ def _column(stream, kind):
     return [page.read(int.from_bytes(page.read(4), "little")) if present >> row & 1 else None for row in range(rows)]
 
 
-def read_rows(path):
-    """[(topic, partition, offset, timestamp, key, value, headers)]"""
+def read_rows(path, decoded=False):
+    """[(topic, partition, offset, timestamp, key, value, headers)], and if `decoded` also key_schema and value_schema."""
+    columns = COLUMNS + ("optional",) * (2 if decoded else 0)
     content = path.read_bytes()
     end = len(content) - 8 - int.from_bytes(content[-8:-4], "little")
     stream, rows = io.BytesIO(content), []
     stream.seek(4)
     while stream.tell() < end:
-        rows += zip(*[_column(stream, kind) for kind in COLUMNS], strict=True)
+        rows += zip(*[_column(stream, kind) for kind in columns], strict=True)
     return rows
