@@ -19,7 +19,7 @@ readonly TEST_PACKAGES=("${BUILD_PACKAGES[@]}" "${PYTHON_PACKAGES[@]}" libgtest-
 readonly LINT_PACKAGES=(git shellcheck flake8 mypy python3-typeshed clang-format-22
   node-typescript node-csstype node-prop-types)
 # shellcheck disable=SC2034
-readonly TIDY_PACKAGES=(clang-tidy-22 clang-tools-22)
+readonly TIDY_PACKAGES=(clang-tidy-22 clang-tools-22 libclang-rt-22-dev) # the last has the sanitizers' headers
 # shellcheck disable=SC2034
 readonly SANITIZER_PACKAGES=(libclang-rt-22-dev llvm-22) # llvm-22: names instead of addresses in reports
 # shellcheck disable=SC2034
