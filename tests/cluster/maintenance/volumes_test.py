@@ -311,6 +311,7 @@ class OneVolumeTest(VolumeScene):
 
     def test_an_interrupted_set_aside_is_finished_by_running_it_again(self):
         node = self.start()[2]
+        self.snapshot(node, 300)  # a produce waits only for a majority
         node.stop()
         said(run_daemon("set-aside", node.data_dir))
         (node.data_dir / "set-aside" / "1").rename(node.data_dir / "set-aside" / ".incoming")
