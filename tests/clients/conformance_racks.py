@@ -10,7 +10,11 @@ from nodes import Cluster, wait_until
 
 PARTITIONS = 3
 VALUE = "x" * 1000
-REMOTE_FETCH_BYTES = 'flotilla_rack_bytes_total{traffic="fetch",rack="remote"}'
+
+
+def fetched_bytes(node, rack):
+    """Of the clients in rack b. The node's total also has the batches that it reads to compute a group's lag."""
+    return node.metric(f'flotilla_user_rack_bytes_total{{user="(nobody)",client_rack="b",traffic="fetch",rack="{rack}"}}') or 0
 
 
 class RacksTest(WithTransactions):
@@ -62,18 +66,19 @@ class RacksTest(WithTransactions):
         self.fill(partitions=PARTITIONS)
         backlog = self.append(100)
         self.cluster.wait_until_healthy()
-        before, remote_before = self.records_sent(), local.metric(REMOTE_FETCH_BYTES)
+        before, local_before, remote_before = self.records_sent(), fetched_bytes(local, "local"), fetched_bytes(local, "remote")
         clients = [Dialog(self.start_in("b", *command)) for command in (("reader", "earliest"), ("member", "auto"))]
         self.assertEqual(self.racks_that_serve(clients, backlog, before), {"b"})
         self.assertEqual([member.rack for member in self.group().members], ["b"])
-        remote_bytes = local.metric(REMOTE_FETCH_BYTES) - remote_before
+        size = len(clients) * PARTITIONS * len(backlog) * len(VALUE)
+        wait_until("the backlog is counted as local", lambda: fetched_bytes(local, "local") - local_before >= size)
+        self.assertLess(fetched_bytes(local, "remote") - remote_before, 0.01 * size)
 
         local.kill()
         self.racks_that_serve_new_records(clients)
 
         self.cluster.heal()
         wait_until("reads have returned to rack b", lambda: self.racks_that_serve_new_records(clients) == {"b"}, timeout_s=25)
-        self.assertLess(remote_bytes, 0.01 * len(clients) * PARTITIONS * len(backlog) * len(VALUE), "of the backlog")
 
     @in_each_language()
     def test_exactly_once_processing_works_with_a_rack(self):
