@@ -166,7 +166,6 @@ void PendingTakes::Serve() {
     if (!queue->full()) ReadOnAfterWrite();
   }
   EndTimedOut(*queue);
-  if (coordinator_.queues().has_changes()) coordinator_.WriteSoon();
   if (!queue->dead_jobs().empty()) around_.dead_letters.Kick(coordinator_, *queue);
 }
 

@@ -43,7 +43,7 @@ class PendingTakes final : public std::enable_shared_from_this<PendingTakes> {
 
   // The request is valid, the queue subscribes to its topics, and the call has not ended.
   void Add(PendingCall call, const v1::TakeRequest& request, SettledOutcomes settled);
-  // Leases jobs to the pending Takes, reads on, and starts the write.
+  // Leases jobs to the pending Takes, and reads on. A response starts the write; without one, the next tick does.
   void Serve();
   // As Serve, in a later task.
   void ServeSoon();

@@ -86,7 +86,6 @@ Result<SettledOutcomes> WorkerCalls::Apply(PendingCall call, const google::proto
     settled.results.Add(queue == nullptr ? v1::OUTCOME_RESULT_STALE : queue->Settle(*receipt++, outcome, now));
   }
   settled.needs_confirmation = !coordinator.queues().has_changes();
-  coordinator.WriteSoon();
   return settled;
 }
 

@@ -143,6 +143,30 @@ TEST_F(WorkerCallsTest, AProduceWakesTheOldestWaitingTakeWithoutATick) {
   EXPECT_FALSE(newer.done());
 }
 
+TEST_F(WorkerCallsTest, TheOutcomesOfAWaitingTakeAreWrittenWithTheNextLeaseOrWithinATick) {
+  const auto writes = [this] { return pair_.node(CoordinatorNode()).Replica(CoordinatorGroup())->commit().value(); };
+  const auto finish_and_wait = [this](const v1::Job& job) {
+    v1::TakeRequest request = TakeOf(1, 30'000);
+    *request.add_outcomes() = OutcomeOf(job);
+    const BrokerPair::Pending take = BeginTake(request);
+    pair_.Run();
+    return take;
+  };
+  Produce({"a"});
+  const v1::TakeResponse first = Take(TakeOf(1));
+  const uint64_t before = writes();
+  const BrokerPair::Pending waiting = finish_and_wait(first.jobs(0));
+  Produce({"b"});
+  const v1::TakeResponse second = Await(waiting);
+  EXPECT_THAT(second.results(), ElementsAre(v1::OUTCOME_RESULT_APPLIED));
+  EXPECT_EQ(writes(), before + 1);
+
+  const BrokerPair::Pending idle = finish_and_wait(second.jobs(0));
+  pair_.Ticks(1);
+  EXPECT_EQ(writes(), before + 2);
+  EXPECT_FALSE(idle.done());
+}
+
 TEST_F(WorkerCallsTest, ATakeWithoutAWaitGetsTheJobsOfAllPartitions) {
   CreateTopic("wide", 4);
   for (uint32_t partition = 0; partition < 4; ++partition) Produce({std::to_string(partition)}, "wide", partition);
