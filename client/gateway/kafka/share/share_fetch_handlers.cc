@@ -207,7 +207,7 @@ class ShareExchange {
     while (WantsRecords() && !topics_.empty()) FailTopic(topics_.begin()->first, error);
   }
 
-  void TranslateAcknowledgements(google::protobuf::RepeatedPtrField<v1::Outcome>& outcomes) {
+  void TranslateAcknowledgements(Outcomes& outcomes) {
     acknowledgements_.clear();
     std::set<SharePartition> seen;
     for (const wire::ShareRequestTopic& topic : request_.topics) {
@@ -219,10 +219,9 @@ class ShareExchange {
         else if (!topics_.contains(topic.topic_id)) result.acknowledge_error_code = result.error_code;
         else
           result.acknowledge_error_code =
-              session_->Translate(partition, requested.acknowledgement_batches, request_.is_renew_ack, acknowledgements_);
+              session_->Translate(partition, requested.acknowledgement_batches, request_.is_renew_ack, acknowledgements_, outcomes);
       }
     }
-    for (const Acknowledgement& acknowledgement : acknowledgements_) *outcomes.Add() = acknowledgement.outcome;
   }
 
   void FinishAcknowledgements(const google::protobuf::RepeatedField<int>& results) {

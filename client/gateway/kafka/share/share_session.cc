@@ -1,7 +1,6 @@
 #include "client/gateway/kafka/share/share_session.h"
 
 #include <algorithm>
-#include <iterator>
 #include <utility>
 
 namespace flotilla::gateway::kafka {
@@ -21,8 +20,7 @@ bool IsWellFormed(const wire::AcknowledgementBatch& batch, int64_t previous_offs
          std::ranges::all_of(types, [last_type](int8_t type) { return type >= 0 && type <= last_type; });
 }
 
-v1::Outcome ToOutcome(AcknowledgeType type, const std::string& receipt, const ShareConfigs& configs) {
-  v1::Outcome outcome;
+void FillOutcome(AcknowledgeType type, const std::string& receipt, const ShareConfigs& configs, v1::Outcome& outcome) {
   outcome.set_receipt(receipt);
   switch (type) {
     case AcknowledgeType::kAccept: outcome.set_kind(v1::OUTCOME_KIND_DONE); break;
@@ -40,7 +38,6 @@ v1::Outcome ToOutcome(AcknowledgeType type, const std::string& receipt, const Sh
     case AcknowledgeType::kGap:
     case AcknowledgeType::kReject: outcome.set_kind(v1::OUTCOME_KIND_REJECT); break;
   }
-  return outcome;
 }
 
 MonotonicTime KeptUntil(const ShareConfigs& configs, MonotonicTime now) {
@@ -50,14 +47,18 @@ MonotonicTime KeptUntil(const ShareConfigs& configs, MonotonicTime now) {
 }  // namespace
 
 wire::ErrorCode ShareSession::Translate(const SharePartition& partition, const std::vector<wire::AcknowledgementBatch>& batches,
-                                        bool may_renew, std::vector<Acknowledgement>& out) const {
+                                        bool may_renew, std::vector<Acknowledgement>& out, Outcomes& outcomes) const {
   int64_t previous_offset = -1;
   for (const wire::AcknowledgementBatch& batch : batches) {
     if (!IsWellFormed(batch, std::exchange(previous_offset, batch.last_offset), may_renew)) return wire::ErrorCode::kInvalidRequest;
   }
-  std::vector<Acknowledgement> translated;
+  const auto refuse = [&out, &outcomes, before = outcomes.size()] {
+    out.resize(static_cast<size_t>(before));
+    outcomes.DeleteSubrange(before, outcomes.size() - before);
+    return wire::ErrorCode::kInvalidRecordState;
+  };
   for (const wire::AcknowledgementBatch& batch : batches) {
-    if (!configs.allows_renew && HasType(batch, AcknowledgeType::kRenew)) return wire::ErrorCode::kInvalidRecordState;
+    if (!configs.allows_renew && HasType(batch, AcknowledgeType::kRenew)) return refuse();
     const std::vector<int8_t>& types = batch.acknowledge_types;
     const int64_t count = batch.last_offset - batch.first_offset + 1;
     const int64_t gaps = std::ranges::count(types, static_cast<int8_t>(AcknowledgeType::kGap)) * (types.size() == 1 ? count : 1);
@@ -67,11 +68,11 @@ wire::ErrorCode ShareSession::Translate(const SharePartition& partition, const s
       const int64_t offset = lock->first.second;
       const auto type = static_cast<AcknowledgeType>(types[types.size() == 1 ? 0 : static_cast<size_t>(offset - batch.first_offset)]);
       acquired += type == AcknowledgeType::kGap ? 0 : 1;
-      translated.push_back({.partition = partition, .offset = offset, .outcome = ToOutcome(type, lock->second.receipt, configs)});
+      out.push_back({.partition = partition, .offset = offset, .renews = type == AcknowledgeType::kRenew});
+      FillOutcome(type, lock->second.receipt, configs, *outcomes.Add());
     }
-    if (acquired + gaps != count) return wire::ErrorCode::kInvalidRecordState;
+    if (acquired + gaps != count) return refuse();
   }
-  std::ranges::move(translated, std::back_inserter(out));
   return wire::ErrorCode::kNone;
 }
 
@@ -80,9 +81,9 @@ void ShareSession::Hold(const SharePartition& partition, int64_t offset, std::st
 }
 
 void ShareSession::Finish(const Acknowledgement& acknowledgement, bool applied, MonotonicTime now) {
-  const v1::Outcome& outcome = acknowledgement.outcome;
-  if (applied && outcome.kind() == v1::OUTCOME_KIND_EXTEND) Hold(acknowledgement.partition, acknowledgement.offset, outcome.receipt(), now);
-  else locks.erase({acknowledgement.partition, acknowledgement.offset});
+  const std::pair position(acknowledgement.partition, acknowledgement.offset);
+  if (applied && acknowledgement.renews) locks.at(position).kept_until = KeptUntil(configs, now);
+  else locks.erase(position);
 }
 
 void ShareSession::ForgetExpired(MonotonicTime now) {

@@ -25,10 +25,12 @@ struct SharePartition {
   auto operator<=>(const SharePartition&) const = default;
 };
 
+using Outcomes = google::protobuf::RepeatedPtrField<v1::Outcome>;
+
 struct Acknowledgement {
   SharePartition partition;
   int64_t offset = 0;
-  v1::Outcome outcome;
+  bool renews = false;
 };
 
 struct ShareSession {
@@ -45,11 +47,11 @@ struct ShareSession {
     State idle = State::kIdle;
     return state.compare_exchange_strong(idle, State::kInUse);
   }
-  // Translates the acknowledgements of one partition, all or none, and appends them. INVALID_REQUEST, INVALID_RECORD_STATE. Pure.
+  // Appends the acknowledgements of one partition, all or none, and an outcome for each. INVALID_REQUEST, INVALID_RECORD_STATE. Pure.
   wire::ErrorCode Translate(const SharePartition& partition, const std::vector<wire::AcknowledgementBatch>& batches, bool may_renew,
-                            std::vector<Acknowledgement>& out) const;
+                            std::vector<Acknowledgement>& out, Outcomes& outcomes) const;
   void Hold(const SharePartition& partition, int64_t offset, std::string receipt, MonotonicTime now);
-  // After the coordinator's result for it.
+  // After the coordinator's result for it. No lock has ended since Translate.
   void Finish(const Acknowledgement& acknowledgement, bool applied, MonotonicTime now);
   void ForgetExpired(MonotonicTime now);
   // Gives up all records: `kind` is RELEASE or EXPIRE. After an error they wait for their leases. `cluster` outlives the task.
