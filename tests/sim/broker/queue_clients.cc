@@ -96,6 +96,13 @@ void QueueWorker::Take() {
   request.set_lease_ms(lease_ms);
   request.set_max_wait_ms(static_cast<int32_t>(random_.Below(1500)));
   request.set_concurrent(random_.OneIn(4));
+  is_share_consumer_ = !stopped_ && !world_.swarm().upgrades && random_.OneIn(4);
+  if (is_share_consumer_) {
+    request.set_as_share_group(true);
+    v1::TakeFilterTopic& filtered = *request.mutable_filter()->add_topics();
+    filtered.set_topic_id(facts_.job_topic_id);
+    filtered.add_partitions(shared_partition_ = AnyPartition());
+  }
   for (const Held& job : unsettled_) *request.add_outcomes() = job.outcome;
   Call<v1::TakeResponse>("QueueService/Take", request, [this, asked = world_.now(), lease_ms](const auto& outcome, const auto& response) {
     if (!outcome.ok()) return Retry(outcome, std::bind_front(&QueueWorker::Take, this));
@@ -124,6 +131,10 @@ void QueueWorker::OnJobs(const v1::TakeResponse& response, Time asked, Time leas
     if (job.topic() != kJobTopic || job.key() != jobs_.InputOf(id.record).key || (job.suspect() && response.jobs_size() > 1)) {
       world_.verdict().Violated("a job is its record, and a suspect is alone", job.ShortDebugString());
     }
+    if (is_share_consumer_) world_.tally().Add("job taken by a share consumer");
+    if (is_share_consumer_ && job.partition() != shared_partition_) {
+      world_.verdict().Violated("a share consumer gets only the partitions that it asks for", job.ShortDebugString());
+    }
     held.push_back({.id = id, .outcome = {}});
     held.back().outcome.set_receipt(job.receipt());
   }
@@ -131,10 +142,20 @@ void QueueWorker::OnJobs(const v1::TakeResponse& response, Time asked, Time leas
   if (stopped_) return Process(held);
   if (random_.OneIn(40) || std::ranges::any_of(held, [](const Held& job) { return job.id.record % kPoisonJobs == 0; })) {
     world_.tally().Add("queue worker died");
+    if (is_share_consumer_) return Expire(held);
     return Soon([this] { Take(); });
   }
   const Time busy = random_.OneIn(15) ? About(lease) : About(20 * kMillisecond);
   world_.events().After(busy, std::bind_front(random_.OneIn(8) ? &QueueWorker::Extend : &QueueWorker::Process, this, held));
+}
+
+// As a gateway does when the connection of a share consumer closes.
+void QueueWorker::Expire(const std::vector<Held>& held) {
+  for (const Held& job : held) {
+    unsettled_.emplace_back(job).outcome.set_kind(v1::OUTCOME_KIND_EXPIRE);
+    jobs_.GivesBack(job.id, world_.now());
+  }
+  Settle();
 }
 
 void QueueWorker::Extend(const std::vector<Held>& held) {
@@ -248,6 +269,7 @@ void QueueAuditor::CreateTopic(const std::string& name) {
   (*request.mutable_config())["transactions"] = "true";
   Call<v1::CreateTopicResponse>("AdminService/CreateTopic", request, [=, this](const auto& outcome, const auto& created) {
     if (!outcome.ok()) return Soon(std::bind_front(&QueueAuditor::CreateTopic, this, name));
+    if (name == kJobTopic) facts_.job_topic_id = created.topic().topic().topic_id();
     for (int32_t i = 0; i < partitions; ++i) {
       world_.other_partitions.emplace_back(created.topic().topic().topic_id(), i);
       Follow(name, i, 0);

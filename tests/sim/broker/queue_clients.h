@@ -37,8 +37,8 @@ class JobProducer final : public QueueClient {
   void Written(const std::vector<uint64_t>& numbers, bool acknowledged);
 };
 
-// Sends every kind of outcome, with Take, Settle and Commit. It sometimes dies, or freezes beyond its lease. After the faults it finishes
-// every job.
+// Sends every kind of outcome, with Take, Settle and Commit. It sometimes dies, or freezes beyond its lease. Some of its Takes are those
+// of a gateway for a share consumer. After the faults it finishes every job.
 class QueueWorker final : public QueueClient {
  public:
   using QueueClient::QueueClient;
@@ -53,6 +53,7 @@ class QueueWorker final : public QueueClient {
 
   void Take();
   void OnJobs(const v1::TakeResponse& response, Time asked, Time lease);
+  void Expire(const std::vector<Held>& held);
   void Extend(const std::vector<Held>& held);
   void Process(const std::vector<Held>& held);
   void ChooseOutcome(Held& job);
@@ -61,6 +62,9 @@ class QueueWorker final : public QueueClient {
   void OnResults(const google::protobuf::RepeatedField<int>& results);
 
   std::vector<Held> unsettled_;  // sent again until a response comes
+  // Of the last Take.
+  bool is_share_consumer_ = false;
+  int32_t shared_partition_ = 0;
 };
 
 // Creates the topics and the queue, and reads the input, the output and the dead letters. After the faults it redrives until all jobs

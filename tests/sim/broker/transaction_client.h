@@ -21,6 +21,7 @@ struct TransactionFacts {
 
   TransactionLedger ledger;
   std::set<std::string> keys;  // of the compacted topic
+  std::string job_topic_id;    // of the work queue
   bool topics_exist = false;
   int input_writers = 0;         // that have not finished
   bool input_processed = false;  // by both groups, after the last writer has finished
