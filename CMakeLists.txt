@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 3.25)
-project(flotilla VERSION 1.0.0 LANGUAGES CXX DESCRIPTION "A message broker with its own Raft on RocksDB")
+project(flotilla VERSION 1.1.0 LANGUAGES CXX DESCRIPTION "A message broker with its own Raft on RocksDB")
 
 if(POLICY CMP0174)
   cmake_policy(SET CMP0174 NEW) # our functions pass on keywords that have no value

@@ -3,7 +3,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>internal.flotilla</groupId>
   <artifactId>flotilla-client</artifactId>
-  <version>1.0.0</version>
+  <version>1.1.0</version>
   <description>Client of the message broker Flotilla</description>
   <licenses>
     <license>

@@ -15,7 +15,7 @@
     <dependency>
       <groupId>internal.flotilla</groupId>
       <artifactId>flotilla-client</artifactId>
-      <version>1.0.0</version>
+      <version>1.1.0</version>
     </dependency>
     <dependency>
       <groupId>at.yawk.lz4</groupId>
