@@ -53,6 +53,10 @@ class Service:
         self._log_start = 0
         self._paused = self._ended_on_purpose = False
 
+    def setting(self, section, key):
+        """None: the file does not have it."""
+        return self._sections.get(section, {}).get(key)
+
     def configure(self, *settings):
         """Adds {section: {key: value}} to the file. None removes a key."""
         for part in settings:

@@ -170,12 +170,13 @@ class Nemesis:
         return self._names([victim]) + trouble
 
     def replace(self):
-        """A new node joins and another one leaves for good."""
+        """A new node joins and another one leaves for good. They share a rack, or one rack would hold a majority afterwards."""
+        victim = self._draw()[0]
         spare = next(node for node in self._cluster.all_nodes if node not in self._cluster.nodes)
+        spare.configure({"node": {"rack": victim.setting("node", "rack")}})
         spare.start()
         spare.wait_until_it_answers()
         wait_until("the new node has joined", lambda: self._id_of(spare))
-        victim = self._draw()[0]
         self._cluster.nodes = [*self._cluster.nodes, spare]
         node_id = wait_until("a node says who it is", lambda: self._id_of(victim))
         request = cluster_pb2.DecommissionNodeRequest(node_id=node_id)
