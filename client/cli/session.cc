@@ -62,6 +62,8 @@ std::string HintFor(const client::Error& error) {
   if (reason == client::reasons::kUnreachable && about_tls) return "flotilla cert inspect FILE shows what a certificate is for";
   if (reason == "REGISTRY_UNREACHABLE") return about_tls ? "name its CA with --registry-ca, or use --registry-login" : "check --registry";
   if (reason == "UNAUTHENTICATED" && error.message().ends_with("the request has no credentials")) return "add --registry-login";
+  if (reason == "UNAUTHENTICATED" && error.message().find(" users") != std::string_view::npos && error.message().ends_with("in plain text"))
+    return "--access needs TLS; omit it to copy everything but the users";
   // A mirror's clusters do not come from -b.
   if (reason == client::reasons::kUnreachable && error.message().starts_with("source: "))
     return "check --from; Kafka needs kafka://HOST:PORT";
@@ -81,7 +83,8 @@ std::string HintFor(const client::Error& error) {
   if (reason == "UNAUTHENTICATED" && error.message().starts_with("login: ")) return "flotilla auth explain-token; flotilla login";
   if (reason == "TOPIC_IS_COPY")
     return "flotilla mirror status; flotilla mirror promote makes a copy writable; after an interrupted restore, run it again";
-  if (reason == "TOPIC_READ_ONLY") return "flotilla topic describe TOPIC; flotilla topic set-mode TOPIC writable";
+  if (reason == "TOPIC_READ_ONLY")
+    return "flotilla topic describe TOPIC; only if no copy was promoted: flotilla topic set-mode TOPIC writable";
   if (reason == "TRANSACTION_NOT_FOUND") {
     const std::string name = error.Metadata("transactional_id").value_or("");
     const bool is_number = !name.empty() && name.find_first_not_of("0123456789") == std::string::npos;

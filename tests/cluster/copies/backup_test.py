@@ -378,6 +378,7 @@ class BackupTest(BackupScene):
         self.assertIn("has no backup", self.backup("verify", code=4))
         self.create()
         self.assertIn("OTHER_CLUSTER", self.run_on(self.target, "backup", "create", self.place, code=5))
+        self.assertIn("--access needs TLS", self.backup("create", "--access", code=6))
         self.assertIn("not a backup id", self.backup("verify", "--backup", "../x", code=2))
         self.assertIn("without --access", self.backup("restore", "--access", code=4))
         self.assertIn("--topics", self.backup("restore", "--topics", "typo", code=4))

@@ -123,7 +123,7 @@ class CopiesTest(CopyScene):
         self.assertIn("mirror promote", self.cli("topic", "set-mode", self.topic, "writable").stderr)
         set_mode(self.client, self.topic, "WRITABLE", 1)
         said(self.cli("topic", "set-mode", self.topic, "read-only"))
-        self.assertIn("read-only", self.cli("produce", self.topic, typed="x\n").stderr)
+        self.assertRegex(self.cli("produce", self.topic, typed="x\n").stderr, "(?s)read-only.*only if no copy was promoted")
         said(self.cli("topic", "set-mode", self.topic, "writable"))
         said(self.cli("produce", self.topic, typed="x\n"))
         self.assertEqual(self.cli("topic", "set-mode", self.topic, "copy").returncode, 2)
