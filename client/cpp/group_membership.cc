@@ -145,19 +145,20 @@ void GroupConsumerCore::Keep() {
   std::unique_lock lock(mutex_);
   while (true) {
     const MonotonicTime now = client_.clock().Now();
+    if (places_.Release()) {  // ask again without them, at once
+      EndJoin();
+      join_at_ = now;
+    }
+    const bool wanted = !IsAway(now) && final_error_.ok() && !stop_until_;
+    // JoinGroup is the heartbeat. It comes first, because a commit is always due while commits take longer than their interval.
+    if (wanted && !joining_ && now >= join_at_) Join(now);
     if (MustCommit(now)) {
       CommitSome(lock);
       continue;
     }
     const bool in_vain = !final_error_.ok() || (stop_until_ && now >= *stop_until_);
     if (stop_until_ && (in_vain || !places_.HasToCommit())) break;
-    if (places_.Release()) {  // ask again without them, at once
-      EndJoin();
-      join_at_ = now;
-    }
-    const bool wanted = !IsAway(now) && final_error_.ok() && !stop_until_;
     if (!wanted) EndJoin();
-    if (wanted && !joining_ && now >= join_at_) Join(now);
     if (!places_.HasToCommit()) commit_at_ = MonotonicTime::max();
     MonotonicTime next = std::min(std::max(commit_at_, commit_again_at_), now + kLookEvery);
     if (wanted && !joining_) next = std::min(next, join_at_);

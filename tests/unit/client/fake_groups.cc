@@ -62,6 +62,11 @@ void FakeGroups::Withhold(int32_t count) {
   changed_.notify_all();
 }
 
+void FakeGroups::BeforeCommit(std::function<void()> hook) {
+  const std::lock_guard lock(mutex_);
+  before_commit_ = std::move(hook);
+}
+
 void FakeGroups::Stop() {
   const std::lock_guard lock(mutex_);
   stopping_ = true;
@@ -147,7 +152,11 @@ grpc::Status FakeGroups::JoinGroup(grpc::ServerContext* context, const v1::JoinG
 }
 
 grpc::Status FakeGroups::CommitOffsets(grpc::ServerContext* context, const v1::CommitOffsetsRequest* request, v1::CommitOffsetsResponse*) {
-  const std::lock_guard lock(mutex_);
+  std::unique_lock lock(mutex_);
+  const std::function<void()> hook = before_commit_;
+  lock.unlock();
+  hook();
+  lock.lock();
   Group& group = groups_[request->group()];
   for (const v1::GroupOffset& offset : request->offsets()) {
     const PartitionState& progress = group.partitions[{offset.topic().name(), offset.partition()}];

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <condition_variable>
+#include <functional>
 #include <map>
 #include <memory>
 #include <mutex>
@@ -35,6 +36,8 @@ class FakeGroups final : public v1::GroupService::Service {
   void RefuseJoins(const v1::Error& error);
   // JoinGroup reports this many withheld partitions from here on, without waiting.
   void Withhold(int32_t count);
+  // Runs at the start of each CommitOffsets, without the lock.
+  void BeforeCommit(std::function<void()> hook);
   void Stop();
 
   grpc::Status JoinGroup(grpc::ServerContext* context, const v1::JoinGroupRequest* request, v1::JoinGroupResponse* response) override;
@@ -72,6 +75,7 @@ class FakeGroups final : public v1::GroupService::Service {
   std::condition_variable changed_;
   std::map<std::string, Group> groups_;
   std::optional<v1::Error> refusal_;
+  std::function<void()> before_commit_ = [] {};
   int32_t withheld_ = 0;
   int waiting_ = 0;
   bool stopping_ = false;

@@ -286,6 +286,25 @@ TEST_F(GroupConsumerTest, AMemberIsNotCaughtUpWhileAPartitionIsWithheld) {
   EXPECT_TRUE(WaitUntil([&] { return consumer->caught_up(); }));
 }
 
+TEST_F(GroupConsumerTest, CommitsThatTakeLongerThanTheirIntervalHoldUpNoHeartbeat) {
+  const auto consumer = Open({.auto_commit = false, .commit_every = std::chrono::milliseconds(1)});
+  ASSERT_TRUE(WaitUntil([&] { return consumer->Next(Duration::zero()).ok() && consumer->caught_up(); }));
+  std::atomic<int64_t> offset = 0;
+  const auto store = [&] { return consumer->StoreOffset("orders", 0, ++offset); };
+  broker.groups().BeforeCommit([&] {
+    EXPECT_TRUE(store().ok());
+    std::this_thread::sleep_for(std::chrono::milliseconds(5));  // the latency of the commit
+  });
+  ASSERT_TRUE(store().ok());
+  EXPECT_TRUE(WaitUntil([&] { return Committed(0) > 0; }));
+  for (const int32_t withheld : {1, 0}) {  // each takes a JoinGroup to learn
+    broker.groups().Withhold(withheld);
+    EXPECT_TRUE(WaitUntil([&] { return consumer->caught_up() == (withheld == 0); }));
+  }
+  broker.groups().BeforeCommit([] {});
+  EXPECT_TRUE(WaitUntil([&] { return Committed(0) == offset; }));
+}
+
 TEST_F(GroupConsumerTest, AMemberIsNotAtItsEndWhileAPartitionIsWithheld) {
   const auto consumer = Open({.until_end = true});
   ASSERT_TRUE(WaitUntil([&] { return consumer->Next(Duration::zero()).ok() && consumer->at_end(); }));
