@@ -115,7 +115,8 @@ class DrainingTest(CrewTest):
                     node_id = self.op.id_of(node)
                     self.op.drain(node_id)
                     self.op.wait_until_drained(node_id)
-                    self.assertNotIn(node_id, self.leaders())
+                    # The node itself may have reported that, as the controller. The next one learns of the new leaders later.
+                    wait_until(f"node {node_id} is listed as no leader", lambda: node_id not in self.leaders())
                     self.op.wait_until_safe(node_id)
                     with steady.resting(node):
                         self.assertEqual(node.stop(), 0, node.last_words())
