@@ -8,7 +8,7 @@ flotilla_library(
 # The port for clients.
 flotilla_library(
   flotilla_client_rpc
-  SOURCES call_input.cc client_server.cc client_waits.cc described_service.cc edge.cc event_streams.cc health_calls.cc
+  SOURCES call_input.cc client_server.cc client_waits.cc edge.cc event_streams.cc health_calls.cc method_table.cc
           port_probe.cc produce_stream.cc reflection_call.cc unary_calls.cc
   HEADERS messages
   PUBLIC flotilla_client_codec flotilla_port_guard

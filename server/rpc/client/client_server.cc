@@ -25,8 +25,8 @@
 #include "grpc/reflection/v1/reflection.pb.h"
 #include "grpc/reflection/v1alpha/reflection.pb.h"
 #include "server/errors/refusal.h"
-#include "server/rpc/client/described_service.h"
 #include "server/rpc/client/edge.h"
+#include "server/rpc/client/method_table.h"
 #include "server/rpc/guard/intake.h"
 #include "server/rpc/server_port.h"
 
@@ -54,7 +54,7 @@ class ClientServerImpl final : public ClientServer {
       : edge_(options, api, workers, clock) {
     for (const auto* service : AllServices()) {
       edge_.services.insert(service->full_name());
-      services_.push_back(std::make_unique<DescribedService>(*service, edge_));
+      methods_.Add(*service);
     }
   }
   ~ClientServerImpl() override { Stop(Duration{}); }
@@ -76,7 +76,7 @@ class ClientServerImpl final : public ClientServer {
   void EndStreams();
 
   Edge edge_;
-  std::vector<std::unique_ptr<DescribedService>> services_;
+  MethodTable methods_{edge_};
   std::unique_ptr<grpc::Server> server_;
   std::unique_ptr<ServerPort> server_port_;
 
@@ -125,8 +125,7 @@ Status ClientServerImpl::Listen() {
   builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_TIMEOUT_MS, Millis(limits::kAskPatience));
   builder.AddChannelArgument(GRPC_ARG_HTTP2_MAX_PINGS_WITHOUT_DATA, 0);  // or idle connections would be asked twice only
   builder.SetResourceQuota(grpc::ResourceQuota("clients").Resize(options.received_bytes_max));
-  Intake::Guard(edge_.connections, limits::kConnectionCallsMax, &builder);
-  for (const auto& service : services_) builder.RegisterService(service.get());
+  Intake::Guard(edge_.connections, limits::kConnectionCallsMax, &builder, [this](auto* context) { return methods_.Start(context); });
   edge_.ready.Give();
   server_ = builder.BuildAndStart();
   if (server_ == nullptr) return Refuse(Refusal::kInternal, "the gRPC server failed to start; see gRPC's log messages");
@@ -166,7 +165,7 @@ void ClientServerImpl::EndStreams() {
 ClientCounters ClientServerImpl::counters() const {
   ClientCounters counters = edge_.ReadCounters();
   counters.connections = server_port_->counters();
-  for (const auto& service : services_) service->ReadCounters(&counters.methods);
+  methods_.ReadCounters(&counters.methods);
   return counters;
 }
 

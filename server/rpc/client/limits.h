@@ -35,7 +35,7 @@ inline constexpr size_t kStreamsInflightRequestsMax = 4'096;
 inline constexpr size_t kStreamInflightRequestsPromised = 64;
 // Streams open on a node: each costs some 20 KiB of gRPC's memory.
 inline constexpr size_t kStreamsMax = 10'000;
-// Connections open on a node, each 30 KiB and a file descriptor. Descriptors are shared with the store, which fails without: so
+// Connections open on a node, each 20 KiB and a file descriptor. Descriptors are shared with the store, which fails without: so
 // they are counted, and a listener that knows no limit is none for us (server/rpc/listener.h).
 inline constexpr size_t kConnectionsMax = 10'000;
 // Calls and streams of one connection at a time; further ones wait at the client. Ten times what a busy client needs, and little

@@ -1,7 +1,13 @@
 #include "server/rpc/guard/intake.h"
 
+#include <array>
+#include <atomic>
 #include <chrono>
+#include <cstddef>
+#include <memory>
+#include <new>
 #include <thread>
+#include <type_traits>
 #include <utility>
 
 #include "server/rpc/ordered_reactor.h"
@@ -19,10 +25,37 @@ constexpr int kReadBytesMax = 64 * 1024;
 // Whether this thread dispatches calls. gRPC never changes which threads do.
 thread_local bool hands_calls_over = false;
 
-void NoteHandOver() {
-  hands_calls_over = true;
-  ThisThreadsRead().calls = 0;
-}
+// A call's context, and what the intake knows about the call. gRPC's class is final, so the context is this one's first member.
+class Call {
+ public:
+  using Context = grpc::GenericCallbackServerContext;
+
+  explicit Call(std::atomic<int>& waiting) : waiting_(&waiting) { new (storage_.data()) Context(); }
+  Call(const Call&) = delete;
+  Call& operator=(const Call&) = delete;
+  ~Call() {
+    StopWaiting();
+    std::destroy_at(context());
+  }
+
+  static Call& Of(const grpc::CallbackServerContext& context) {
+    static_assert(std::is_standard_layout_v<Call> && offsetof(Call, storage_) == 0);
+    return *std::launder(reinterpret_cast<Call*>(const_cast<Context*>(static_cast<const Context*>(&context))));
+  }
+  Context* context() { return std::launder(reinterpret_cast<Context*>(storage_.data())); }
+
+  bool HasExpired() { return context()->deadline() <= std::chrono::system_clock::now(); }
+  bool ArrivedExpired() { return context()->deadline() <= arrived_; }
+
+  void StopWaiting() {
+    if (waiting_ != nullptr) std::exchange(waiting_, nullptr)->fetch_sub(1, std::memory_order_relaxed);
+  }
+
+ private:
+  alignas(Context) std::array<std::byte, sizeof(Context)> storage_;
+  std::atomic<int>* waiting_;  // the calls that wait, while this is one of them
+  const std::chrono::system_clock::time_point arrived_ = std::chrono::system_clock::now();  // the clock of gRPC's deadlines
+};
 
 class UnknownCall final : public OrderedServerReactor {
  public:
@@ -45,39 +78,15 @@ class UnknownCall final : public OrderedServerReactor {
 
 }  // namespace
 
-class Intake::Context final : public grpc::CallbackServerContext {
- public:
-  explicit Context(Intake& intake) : intake_(intake) {}
-  ~Context() override { Took(); }
-
-  bool HasExpired() const { return deadline() <= std::chrono::system_clock::now(); }
-  bool ArrivedExpired() const { return deadline() <= arrived_; }
-
-  void Took() {
-    if (!std::exchange(taken_, true)) intake_.connections_.calls_waiting()->fetch_sub(1, std::memory_order_relaxed);
-  }
-
- private:
-  Intake& intake_;
-  const std::chrono::system_clock::time_point arrived_ = std::chrono::system_clock::now();  // the clock of gRPC's deadlines
-  bool taken_ = false;
-};
-
-void Intake::Guard(Connections& connections, size_t burst_calls_max, grpc::ServerBuilder* builder, grpc::CallbackGenericService* by_name) {
-  std::unique_ptr<Intake> intake(new Intake(connections, burst_calls_max, by_name));
+void Intake::Guard(Connections& connections, size_t burst_calls_max, grpc::ServerBuilder* builder, Handler handler) {
+  std::unique_ptr<Intake> intake(new Intake(connections, burst_calls_max, std::move(handler)));
   builder->AddChannelArgument(GRPC_ARG_TCP_MAX_READ_CHUNK_SIZE, kReadBytesMax);
   builder->RegisterCallbackGenericService(intake.get());
   builder->SetContextAllocator(std::move(intake));
 }
 
-void Intake::Took(grpc::CallbackServerContext* context) {
-  NoteHandOver();
-  auto& call = static_cast<Context&>(*context);
-  if (!call.HasExpired()) call.Took();
-}
-
 bool Intake::ExpiredHere(const grpc::CallbackServerContext& context) {
-  const auto& call = static_cast<const Context&>(context);
+  Call& call = Call::Of(context);
   return call.HasExpired() && !call.ArrivedExpired();
 }
 
@@ -94,23 +103,21 @@ void Intake::Arrive() {
   }
 }
 
-grpc::CallbackServerContext* Intake::NewCallbackServerContext() {
-  Arrive();
-  return new Context(*this);
-}
-
 grpc::GenericCallbackServerContext* Intake::NewGenericCallbackServerContext() {
   Arrive();
-  return nullptr;  // gRPC makes its own
+  return (new Call(*connections_.calls_waiting()))->context();
 }
 
-// gRPC also passes the contexts that it allocated itself. The cast yields null for those.
-void Intake::Release(grpc::CallbackServerContext* context) { delete dynamic_cast<Context*>(context); }
+void Intake::Release(grpc::CallbackServerContext* context) { delete &Call::Of(*context); }
 
 grpc::ServerGenericBidiReactor* Intake::CreateReactor(grpc::GenericCallbackServerContext* context) {
-  NoteHandOver();
-  connections_.calls_waiting()->fetch_sub(1, std::memory_order_relaxed);
-  return by_name_ != nullptr ? by_name_->CreateReactor(context) : (new UnknownCall(connections_, *context))->Made();
+  hands_calls_over = true;
+  ThisThreadsRead().calls = 0;
+  // An expired call counts as waiting until it is destroyed: gRPC cancels such calls more slowly than it reads them, and each holds about
+  // 30 KiB until then.
+  if (Call& call = Call::Of(*context); !call.HasExpired()) call.StopWaiting();
+  grpc::ServerGenericBidiReactor* const reactor = handler_(context);
+  return reactor != nullptr ? reactor : (new UnknownCall(connections_, *context))->Made();
 }
 
 }  // namespace flotilla::rpc

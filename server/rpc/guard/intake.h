@@ -14,40 +14,39 @@
 #include <grpcpp/server_builder.h>
 #include <grpcpp/server_context.h>
 
+#include <functional>
+#include <utility>
+
 #include "server/rpc/guard/connections.h"
 
 namespace flotilla::rpc {
 
 class Intake final : public grpc::ContextAllocator, private grpc::CallbackGenericService {
  public:
-  // Gives the server an intake. A connection may begin `burst_calls_max` calls at once. `by_name` gets the calls that no registered
-  // service has; null: they end with UNIMPLEMENTED. `connections` and `by_name` outlive the server.
-  static void Guard(Connections& connections, size_t burst_calls_max, grpc::ServerBuilder* builder,
-                    grpc::CallbackGenericService* by_name = nullptr);
+  // Makes a call's reactor. If it returns null, the call ends with UNIMPLEMENTED.
+  using Handler = std::function<grpc::ServerGenericBidiReactor*(grpc::GenericCallbackServerContext*)>;
 
-  // For registered services: reports that this thread has dispatched the context's call. A call whose deadline has passed counts as
-  // waiting until it is destroyed: gRPC cancels such calls more slowly than it reads them, and each holds about 30 KiB until then.
-  static void Took(grpc::CallbackServerContext* context);
-  // For registered services: whether the call's deadline passed after it arrived, so that an overloaded node may be the cause.
+  // Gives the server an intake, which passes all calls to `handler`: register no service. A connection may begin `burst_calls_max` calls
+  // at once. `connections` outlives the server.
+  static void Guard(Connections& connections, size_t burst_calls_max, grpc::ServerBuilder* builder, Handler handler);
+
+  // Whether the deadline of a call of a guarded server passed after it arrived, so that an overloaded node may be the cause.
   static bool ExpiredHere(const grpc::CallbackServerContext& context);
 
  private:
-  class Context;
-
-  Intake(Connections& connections, size_t burst_calls_max, grpc::CallbackGenericService* by_name)
-      : connections_(connections), burst_calls_max_(burst_calls_max), by_name_(by_name) {}
+  Intake(Connections& connections, size_t burst_calls_max, Handler handler)
+      : connections_(connections), burst_calls_max_(burst_calls_max), handler_(std::move(handler)) {}
 
   // gRPC has read a call from a connection, on this thread.
   void Arrive();
 
-  grpc::CallbackServerContext* NewCallbackServerContext() override;
   grpc::GenericCallbackServerContext* NewGenericCallbackServerContext() override;
   void Release(grpc::CallbackServerContext* context) override;
   grpc::ServerGenericBidiReactor* CreateReactor(grpc::GenericCallbackServerContext* context) override;
 
   Connections& connections_;
   const size_t burst_calls_max_;
-  grpc::CallbackGenericService* const by_name_;
+  const Handler handler_;
 };
 
 }  // namespace flotilla::rpc

@@ -92,7 +92,7 @@ Status CheckCertificate(const grpc::CallbackServerContext& context) {
       .With("principal", name);
 }
 
-class PeerService final : public grpc::CallbackGenericService {
+class PeerService {
  public:
   PeerService(broker::PeerApi& api, const PeerLimits& bounds, PeerGuard& guard)
       : api_(api), guard_(guard), limits_(bounds), live_(std::make_shared<LiveStreams>()) {}
@@ -101,7 +101,7 @@ class PeerService final : public grpc::CallbackGenericService {
   // The server starts now: gRPC promises that what was made before is there for all calls.
   void BeforeStart() { ready_.Give(); }
 
-  grpc::ServerGenericBidiReactor* CreateReactor(grpc::GenericCallbackServerContext* context) override {
+  grpc::ServerGenericBidiReactor* Start(grpc::GenericCallbackServerContext* context) {
     ready_.Take();
     if (const Status certificate = CheckCertificate(*context); !certificate.ok()) {
       return ServerStream::Begin(std::make_shared<RefusedCall>(*context), certificate, *live_, guard_);
@@ -156,7 +156,7 @@ class PeerServer::Running {
     }
     port_ = *std::move(port);
     guard_.Begin(port_->connections());
-    Intake::Guard(guard_.connections(), kPeerBurstCallsMax, &builder, &service_);
+    Intake::Guard(guard_.connections(), kPeerBurstCallsMax, &builder, [this](auto* context) { return service_.Start(context); });
     builder.SetResourceQuota(grpc::ResourceQuota("peers").Resize(kPeerReceivedBytesMax));
     builder.SetMaxReceiveMessageSize(static_cast<int>(kReceivedMessageBytesMax));
     // Peers ask after 5 seconds of silence whether we are there.
