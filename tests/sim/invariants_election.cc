@@ -63,6 +63,10 @@ class DurableBeforeSent final : public Invariant {
     if (const auto* vote = std::get_if<raft::VoteReply>(&message.body)) CheckVote(chronicle, message, *vote);
     if (const auto* reply = std::get_if<raft::AppendReply>(&message.body)) CheckAppend(chronicle, message, *reply);
   }
+  void OnSeen(const Chronicle& chronicle, const ReplicaSeen& now, const ReplicaSeen*) override {
+    const LogSeen* log = now.role == Role::kLeader ? chronicle.LogOf(now.group, now.self) : nullptr;
+    if (log != nullptr) elected_with_.try_emplace({now.group, now.term}, *log);
+  }
 
  private:
   void CheckVote(const Chronicle& chronicle, const raft::Message& message, const raft::VoteReply& vote) {
@@ -79,13 +83,20 @@ class DurableBeforeSent final : public Invariant {
     if (log == nullptr || reply.index <= log->start.index) return;
     // An acknowledgement to an earlier leader may be overtaken by the next one's entries.
     if (chronicle.durable().HardStateOf(message.group, message.from).term > message.term) return;
-    // Or what waits to be written after it may replace it.
+    // The disk must have the leader's entry. The replica's newest log may not, because a later leader's entries may wait to be written.
     const std::optional<Term> on_disk = chronicle.durable().TermOnDisk(message.group, message.from, reply.index);
-    const std::optional<Term> newest = log->TermAt(reply.index);
-    if (on_disk && (!newest || *newest == *on_disk || *newest > message.term)) return;
+    if (on_disk && on_disk == LeadersTermAt(message, reply.index).value_or(log->TermAt(reply.index).value_or(Term{}))) return;
     Violated("group ", message.group, ": replica ", message.from, " acknowledged up to ", reply.index, " in term ", message.term,
              " and does not have it on its disk");
   }
+  // Nothing for an entry that the leader had compacted: it is committed, so no log replaces it.
+  std::optional<Term> LeadersTermAt(const raft::Message& message, LogIndex index) const {
+    const auto found = elected_with_.find({message.group, message.term});
+    if (found == elected_with_.end()) return std::nullopt;
+    return index > found->second.last() ? message.term : found->second.TermAt(index);
+  }
+
+  std::map<std::pair<GroupId, Term>, LogSeen> elected_with_;  // the log of each term's leader, which only appends to it
 };
 
 class Monotonic final : public Invariant {

@@ -155,6 +155,20 @@ TEST_F(InvariantsTest, AnAcknowledgementThatLeavesBeforeItIsDurable) {
   ExpectBroken("durable before sent");
 }
 
+TEST_F(InvariantsTest, AnAcknowledgedEntryIsTheLeadersWhateverIsWrittenNext) {
+  const Entry of_term_two = EntryMaker(kGroup, Term{2}).Noop();
+  disks_.states[A] = disks_.states[B] = {.term = Term{2}, .voted_for = A, .commit = {}};
+  WriteDurably(A, {of_term_two});
+  See({.self = A, .role = Role::kLeader, .term = 2, .last = of_term_two.id()});
+  WriteDurably(B, {of_term_two});
+  Write(B, two_);  // from the leader of term 3, which has entries of term 1 there
+  Send(B, A, 2, raft::AppendReply{.accepted = true, .index = LogIndex{1}, .hint = {}});
+  ExpectKept();
+  disks_.held = {{A, of_term_two.id()}, {B, two_[0].id()}};
+  Send(B, A, 2, raft::AppendReply{.accepted = true, .index = LogIndex{1}, .hint = {}});
+  ExpectBroken("durable before sent");
+}
+
 TEST_F(InvariantsTest, TermsAndCommitsThatGoBack) {
   CommitTwo();
   See({.self = B, .term = 5, .commit = 2, .last = two_[1].id()});
