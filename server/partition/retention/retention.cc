@@ -180,7 +180,8 @@ void Retention::OnTick() {
   if (busy_ || time < check_at_ || !begun_) return;
   // The settings apply to the log after the change: a size limit counts different records in a compacted partition.
   if (context_.KeyChangeDue()) return;
-  if (uncompacted_) Advance();
+  // A trim may have been applied since the last call. Its records would look evicted, and the manifest does not have them.
+  Advance();
   check_at_ = time + interval();
   const raft::StateMachine::Leadership& leadership = context_.machine.leadership();
   const bool leads = leadership.role == raft::Role::kLeader && leadership.surely && context_.machine.fault().ok();

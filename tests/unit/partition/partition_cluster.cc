@@ -50,6 +50,10 @@ void PartitionCluster::Boot(uint64_t id) {
   node.host = std::make_unique<raft::RaftHost>(host, node.executor, node.readers, *node.store, static_cast<raft::Transport&>(*this),
                                                Random(id * 100 + node.boots));
   node.timers = std::make_unique<raft::TimerWheel>(node.host->now());
+  if (options_.object_store != nullptr) {
+    const tier::Surroundings around{.store = *options_.object_store, .writers = node.readers, .readers = node.readers};
+    node.remote = std::make_unique<tier::RemoteLog>(tier::Options{}, around, node.executor, clock, Random(id));
+  }
   node.partition = std::make_unique<Partition>(Surroundings{.group = kGroup,
                                                             .host = *node.host,
                                                             .log = *node.store,
@@ -58,7 +62,8 @@ void PartitionCluster::Boot(uint64_t id) {
                                                             .clock = clock,
                                                             .witness = &witness,
                                                             .disks = &disks,
-                                                            .timers = node.timers.get()},
+                                                            .timers = node.timers.get(),
+                                                            .remote = node.remote.get()},
                                                options_.partition, options_.config);
   if (node.store->Groups().empty()) return;
   const Status opened = node.host->OpenGroup(kGroup, node.partition->machine());

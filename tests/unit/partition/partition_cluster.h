@@ -73,6 +73,7 @@ struct PartitionNode {
   ManualExecutor executor;
   ManualExecutor readers;
   std::unique_ptr<raft::TimerWheel> timers;
+  std::unique_ptr<tier::RemoteLog> remote;
   std::unique_ptr<Partition> partition;
   std::unique_ptr<raft::RaftHost> host;
   uint64_t boots = 0;
@@ -91,6 +92,7 @@ class PartitionCluster final : private raft::Transport, private raft::GroupSink 
     uint64_t keep_entries_for_followers = 100'000;
     // The first so many nodes are the group's members; the others are newcomers that were told of nobody. 0: all are members.
     uint64_t members = 0;
+    objects::Store* object_store = nullptr;
   };
   explicit PartitionCluster(uint64_t nodes) : PartitionCluster(nodes, Options{}) {}
   PartitionCluster(uint64_t nodes, Options options);

@@ -6,6 +6,7 @@
 
 #include <limits>
 
+#include "tests/support/memory_bucket.h"
 #include "tests/unit/partition/partition_cluster.h"
 
 namespace flotilla::partition {
@@ -40,6 +41,21 @@ TEST(RetentionTest, RecordsExpireWhenTheyAreOldAndAllReplicasBeginAtTheSameOffse
     EXPECT_EQ(cluster.node(id).disk.Find(kGroup)->state.bounds.start.end_offset, Offset{5}) << "node " << id;
   }
   EXPECT_EQ(cluster.Append(1, SetOf(1)), 5u);
+}
+
+// The tick comes before the partition has reacted to the trim. Deleted records are not evicted ones, which the object store would have.
+TEST(RetentionTest, ACheckRightAfterATrimBeginsAtTheNewLogStartOffset) {
+  MemoryBucket bucket;
+  PartitionCluster::Options options = WithRetention(10'000);
+  options.object_store = &bucket;
+  PartitionCluster cluster(1, options);
+  cluster.WaitForLeader();
+  for (int i = 0; i < 3; ++i) cluster.Append(1, SetOf(2));
+  cluster.Trim(1, 4);
+  while (StartOf(cluster) != 4) cluster.Rounds(1);
+  cluster.partition(1).Tick(cluster.now(1));
+  cluster.Ticks(12 * kSecond);
+  EXPECT_EQ(StartOf(cluster), 6u);
 }
 
 TEST(RetentionTest, NothingExpiresByDefault) {
