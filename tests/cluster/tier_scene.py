@@ -1,4 +1,5 @@
 """Clusters with an object store, and topics whose records are only there."""
+import glob
 import json
 import pathlib
 import random
@@ -16,6 +17,11 @@ EVICT_AT_ONCE = {"tiering": "on", "local_retention_ms": "0", "upload_interval_ms
 
 def tier_settings(location, **more):
     return {"tier": {"location": location, "object_size": "64KiB", "delete_delay": "1s", **more}}
+
+
+def stored_paths(store, pattern):
+    """Sorted. Unlike Path.glob, it does not fail if a node deletes a folder meanwhile."""
+    return sorted(store / name for name in glob.glob(pattern, root_dir=store, include_hidden=True))
 
 
 def write_credentials(path, secret=s3_server.SECRET_ACCESS_KEY, token=s3_server.SESSION_TOKEN):
@@ -112,4 +118,4 @@ class TierScene(GatewayScene):
         return values
 
     def objects(self, partition=0):
-        return sorted(self.place.glob(f"*/{self.topic_id}/{partition}/*.log"))
+        return stored_paths(self.place, f"*/{self.topic_id}/{partition}/*.log")

@@ -23,7 +23,7 @@ from nodes import wait_until
 from parquet_pages import read_rows
 from scene import long_scene, main
 from secured import run_cli
-from tier_scene import details_of, run, start_cluster, tier_settings
+from tier_scene import details_of, run, start_cluster, stored_paths, tier_settings
 
 STEPS_MAX = 3
 HOLE = re.compile(r"topic (\S+), partition (\d+): offsets? (\d+)(?: to (\d+))? w")
@@ -228,7 +228,8 @@ class Chain:
         listed = json.loads(run_cli("tier", "list", store, "--topics", name, "-o", "json").stdout or "{}").get("partitions", [])
         starts = [one.log_start_offset for one in details_of(client, name)]
         ranges = [(one["topic"], one["start_offset"], one["end_offset"]) for one in listed]
-        folders = [folder for number in range(len(starts)) for folder in store.glob(f"*/{described(client, name).topic.topic_id}/{number}")]
+        folders = [folder for number in range(len(starts))
+                   for folder in stored_paths(store, f"*/{described(client, name).topic.topic_id}/{number}")]
         descriptions = [max(folder.glob("topic/[0-9]*"), default=None) for folder in folders]
         return (ranges == [(name, start, one.end) for start, one in zip(starts, topic.partitions)] and len(folders) == len(starts)
                 and all(path and name.encode() in path.read_bytes() and topic.setting.encode() in path.read_bytes()

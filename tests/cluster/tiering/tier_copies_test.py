@@ -11,7 +11,7 @@ from flotilla.v1 import produce_pb2
 from kafka_records import raw_produce, record_batch
 from nodes import Cluster, cli, spawn, wait_until
 from scene import long_scene, main
-from tier_scene import TierScene, some_values, start_cluster, wait_until_evicted
+from tier_scene import TierScene, some_values, start_cluster, stored_paths, wait_until_evicted
 
 READERS = ["duckdb==2.0.1", "pyarrow==27.0.0"]
 READ_WITH_BOTH = """
@@ -51,7 +51,7 @@ class TierCopiesTest(TierScene):
         self.assert_written(new.nodes[0].client.write(self.topic, b"new"), base_offset=210)
         self.assertIn("--cluster-id", self.run_on(None, "tier", "list", self.place, code=2))
         self.run_on(new, "topic", "delete", self.topic, "--now", "--yes")
-        wait_until("the store has one cluster again", lambda: len({path.parts[-4] for path in self.place.glob("*/*/*/*")}) == 1)
+        wait_until("the store has one cluster again", lambda: len({path.parts[-4] for path in stored_paths(self.place, "*/*/*/*")}) == 1)
         self.run_on(new, "topic", "create", self.topic)
         self.assertIn("these topics exist", self.run_on(new, *restore, code=5))
 

@@ -15,7 +15,7 @@ from open_transactions import TransactionalProducer
 from operations import Operations
 from queue_scene import Queue
 from scene import main
-from tier_scene import TierScene, details_of, some_values, wait_until_evicted, warnings_of, with_flipped_bit
+from tier_scene import TierScene, details_of, some_values, stored_paths, wait_until_evicted, warnings_of, with_flipped_bit
 
 EARLIEST, EARLIEST_LOCAL, LATEST_TIERED = -2, -4, -5
 
@@ -105,7 +105,7 @@ class TierTest(TierScene):
         self.alter("retention_ms=forever")
         self.write_and_evict()
         self.run_on(self.cluster, "topic", "delete", self.topic, "--now", "--yes")
-        wait_until("the topic's folder is empty", lambda: not list(self.place.glob(f"*/{self.topic_id}/*/*")))
+        wait_until("the topic's folder is empty", lambda: not stored_paths(self.place, f"*/{self.topic_id}/*/*"))
 
     def test_an_object_that_is_lost_before_its_eviction_is_uploaded_again(self):
         self.create_tiered(local_retention_ms=-1)
