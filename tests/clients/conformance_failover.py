@@ -62,6 +62,7 @@ class FailureDetectorTest(OnNodes):
     def assert_records_flow_after(self, fault):
         self.addCleanup(self.heal)
         pipeline = self.pipeline(self.nodes[2].address)
+        pipeline.wait_for_records()  # the records sent so far have waited for the drivers to start
         first = pipeline.wait_for_records().stop
         fault(self.nodes[2])
         self.assertLess(max(pipeline.longest_waits_s(first)), self.WAIT_S_MAX)
