@@ -71,14 +71,14 @@ class CompressionTest(GatewayScene):
         self.assertNotIn("zstd", self.fetched_codecs())
 
     def test_a_compacted_topic_is_fetched_compressed_before_and_after_compaction(self):
-        self.create_topic(config={"cleanup": "compact"})
+        self.create_topic(config={"cleanup": "compact", "compaction_lag_ms_min": "3600000"})
         keys = [b"%d" % number for number in range(len(VALUES))]
         batch = record_batch(*VALUES, keys=keys, compressed=True)
         for _ in range(2):
             self.assertEqual(raw_produce(self.raw_connection(), self.topic, batch).error, 0)
         self.assertEqual(self.fetched_codecs(), {"gzip"})
         self.assertEqual(self.flotilla("get", self.topic, "7").encode().splitlines(), [VALUES[7]])
-        self.flotilla("topic", "alter", self.topic, "--set", "compaction_lag_ms_max=1000", "--yes")
+        self.flotilla("topic", "alter", self.topic, "--set", "compaction_lag_ms_min=0", "--set", "compaction_lag_ms_max=1000", "--yes")
         wait_until("the topic is compacted", lambda: self.native_batch().base_offset == len(VALUES))
         self.assertLess(self.bytes_sent_for(VALUES), sum(map(len, VALUES)) / 5)
         self.assertEqual(self.fetched_codecs(), {"none"}, "a client that may lack LZ4")

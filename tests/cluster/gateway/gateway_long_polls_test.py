@@ -64,18 +64,18 @@ class LongPollTest(PollSteps, GatewayScene):
         return self.total(rf'flotilla_requests_total(?=.*/Fetch")(?=.*code="{code}")\S+')
 
     def test_a_record_costs_one_call_and_nothing_is_forwarded(self):
-        def forwarded_and_calls():
-            return self.total("flotilla_forwarded_requests_total"), self.fetch_calls()
-
         def is_direct():
-            self.keep_polls()
             leader = self.cluster.leader_of(self.topic, 0)
-            forwarded, calls = forwarded_and_calls()
-            for _ in range(20):
+            self.keep_polls()
+            counts = []
+            for number in range(21):
                 send_fetch(self.connection, self.wanted(), max_wait_ms=LONG_MS)
+                if number % 20 == 0:  # while the Fetch waits, because a pause between requests discards the polls
+                    counts.append((self.total("flotilla_forwarded_requests_total"), self.fetch_calls()))
                 self.assert_written(leader.client.write(self.topic, b"x"))
                 self.assertEqual(self.advance(receive_fetch(self.connection)), [0])
-            return forwarded_and_calls() == (forwarded, calls + 20)
+            forwarded, calls = counts[0]
+            return counts[1] == (forwarded, calls + 20)
 
         wait_until("the leaders are known, and each record costs one call", is_direct)
 

@@ -132,7 +132,8 @@ class KafkaTopicsTest(ClusterTest):
 
     def test_describe_labels_the_size_of_an_empty_topic(self):
         self.create_topic()
-        self.assertIn("total size 0B", self.flotilla("topic", "describe", self.topic).stdout.splitlines())
+        described = self.flotilla("topic", "describe", self.topic).stdout
+        self.assertRegex(described, r" 0 +0 +(\d+B)\ntotal size \1\n", "the log holds Raft's entries, once the store has measured it")
 
     def test_kafka_configs_are_returned_and_marked_as_without_effect(self):
         self.flotilla("topic", "create", self.topic, "-p", "1", "--set", "kafka.segment.bytes=010")
