@@ -7,10 +7,10 @@ import time
 
 
 class Proxy:
-    """Forwards to `target`, "HOST:PORT". `bytes_per_s` limits what comes back, over all connections together.
-    `delay_s` holds up each piece of data, in both directions."""
+    """Forwards to `target`, "HOST:PORT". `bytes_per_s` limits what comes back, and `upload_bytes_per_s` what goes
+    there, over all connections together. `delay_s` holds up each piece of data, in both directions."""
 
-    def __init__(self, target, host="127.0.0.1", port=0, bytes_per_s=None, delay_s=0):
+    def __init__(self, target, host="127.0.0.1", port=0, bytes_per_s=None, upload_bytes_per_s=None, delay_s=0):
         self._listener = socket.create_server((host, port))
         self.address = f"{host}:{self._listener.getsockname()[1]}"
         self.accepted = 0  # connections
@@ -18,6 +18,7 @@ class Proxy:
         self.refused = 0  # connections, while it was down
         self._target = target.rsplit(":", 1)
         self._bytes_per_s = bytes_per_s
+        self._upload_bytes_per_s = upload_bytes_per_s
         self._delay_s = delay_s
         self._link = threading.Lock()
         self._sockets = []
@@ -60,7 +61,7 @@ class Proxy:
                 self.accepted += 1
                 server = socket.create_connection(self._target)
                 self._sockets += [client, server]
-                for way in ((client, server, None), (server, client, self._bytes_per_s)):
+                for way in ((client, server, self._upload_bytes_per_s), (server, client, self._bytes_per_s)):
                     threading.Thread(target=self._copy, args=(self.accepted, *way), daemon=True).start()
 
     def _copy(self, number, source, sink, bytes_per_s):

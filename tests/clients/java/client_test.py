@@ -16,11 +16,6 @@ SCENES = re.findall(r"^  void (\w+)\(\)", (drivers.HERE / "java/src/main/java/Sc
 WITHOUT_ZSTD = "aMissingCodecNamesItsLibrary"
 
 
-class SlowUplink(Proxy):
-    def _copy(self, source, sink, bytes_per_s):
-        super()._copy(source, sink, 50_000)
-
-
 class JavaTest(ClusterTest):
     @classmethod
     def setUpClass(cls):
@@ -31,7 +26,7 @@ class JavaTest(ClusterTest):
 
     def test_a_batch_is_written_although_its_upload_takes_20_seconds(self):
         self.create_topic(replication_factor=1)
-        proxy = self.enterContext(SlowUplink(self.cluster.addresses()))
+        proxy = self.enterContext(Proxy(self.cluster.addresses(), upload_bytes_per_s=50_000))
         producer = self.enterContext(drivers.Driver(drivers.command_of("java"), "send", proxy.address, self.topic, 1_000_000))
         self.assertEqual(producer.hear(timeout_s=150), "written")
 
