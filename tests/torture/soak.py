@@ -35,6 +35,8 @@ ROUND_S = 60
 # Caches and logs are small, so that they fill during the first third of this time.
 GROWTH_MINUTES_MIN = 30
 STORAGE = {"write_buffer": "16MiB", "wal_max": "64MiB", "block_cache": "8MiB", "tail_cache": "8MiB"}
+# So are tcmalloc's. By default its thread caches and free pages take hours to fill at this load, and a leak could hide in them.
+ALLOCATOR = {"TCMALLOC_MAX_TOTAL_THREAD_CACHE_BYTES": str(1 << 20), "TCMALLOC_AGGRESSIVE_DECOMMIT": "true"}
 RETENTION = "retention_ms=4m"
 TOPICS = {
     "events": [RETENTION, "tiering=on", "local_retention_ms=20s", "upload_interval_ms=10s"],
@@ -143,6 +145,10 @@ class Soak:
         self.growth.sample_directory("copy's node", copy.data_dir / "db")
         self.growth.sample_directory("object store", self._store)
 
+    def keep_evidence(self):
+        self.cluster.keep_evidence("soak")
+        self._copy.keep_evidence("soak_copy")
+
     @staticmethod
     def _read(cluster, topic, fields):
         """The retained records. Each is a partition, an offset, and the text of `fields`."""
@@ -216,6 +222,7 @@ def main():
         parser.error("--minutes must be at least 3")
     print(f"seed {options.seed}", flush=True)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))  # so that the stack cleans up
+    os.environ.update(ALLOCATOR)
     with contextlib.ExitStack() as stack:
         soak = Soak(stack.enter_context, options.seed)
         try:
@@ -229,7 +236,7 @@ def main():
             print(soak.growth, flush=True)
             assert options.minutes < GROWTH_MINUTES_MIN or not soak.growth.growing(), soak.growth.growing()
         except Exception:
-            soak.cluster.keep_evidence("soak")
+            soak.keep_evidence()
             raise
     print(f"{options.minutes} faults, {records} records, none lost (seed {options.seed})")
 
