@@ -1,9 +1,5 @@
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 3.25...4.4) # 3.25 is Debian 12's
 project(flotilla VERSION 1.1.0 LANGUAGES CXX DESCRIPTION "A message broker with its own Raft on RocksDB")
-
-if(POLICY CMP0174)
-  cmake_policy(SET CMP0174 NEW) # our functions pass on keywords that have no value
-endif()
 
 # Build through the presets (`cmake --workflow --preset release`, or tests/run.sh, which also installs what is missing):
 # they choose the compiler, the build type and the sanitizers, and keep every tree in build/<preset>.
@@ -13,9 +9,10 @@ option(FLOTILLA_CLIENT_ONLY "Build the C++ client library alone: no RocksDB, no 
 option(FLOTILLA_UNITY "Compile several sources as one: a clean build is faster, a small change slower" OFF)
 option(FLOTILLA_FUZZ "Instrument for libFuzzer and build the fuzzers as such (clang only)" OFF)
 
-set(CMAKE_CXX_STANDARD 20)
+set(CMAKE_CXX_STANDARD 23)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
+set(CMAKE_CXX_SCAN_FOR_MODULES OFF) # we have none, and a scanned source is left out of unity builds and of ccache
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 
 # Line numbers add a tenth to the build's time, so only the preset `package` has them. Stack traces and profiles name functions without.

@@ -57,8 +57,7 @@ std::string ParseGrants(const AclOptions& options, Grants* grants) {
     }
     grant.set_prefix(grant.name().ends_with('*'));
     if (grant.prefix()) grant.mutable_name()->pop_back();
-    if (grant.name().find('*') != std::string::npos)
-      return "'" + Excerpt(resource) + "' has a * before its end; only prefixes can be granted";
+    if (grant.name().contains('*')) return "'" + Excerpt(resource) + "' has a * before its end; only prefixes can be granted";
     std::istringstream words(actions);
     for (std::string word; words >> word;) {
       const bool is_all = options.kafka && LowerCase(word) == "all";

@@ -150,7 +150,7 @@ int InitAuthority(Session& session, const CertOptions& options) {
 }
 
 std::string NextForNode(const std::string& directory, const CertPaths& paths, const std::string& host) {
-  const std::string there = " root@" + (host.find(':') == std::string::npos ? host : "[" + host + "]") + ":/etc/flotilla/";
+  const std::string there = " root@" + (host.contains(':') ? "[" + host + "]" : host) + ":/etc/flotilla/";
   return "Copy them to the node, with the CA certificate and the revocation list:\n  scp " +
          CertPaths(directory, kAuthorityName).certificate + " " + RevocationsPath(directory) + there + "\n  scp " + paths.certificate +
          there + "node.crt\n  scp " + paths.key + there + "node.key\n  ssh root@" + host +
@@ -276,7 +276,7 @@ int InspectCertificate(Session& session, const CertOptions& options) {
   const Result<std::vector<tls::Certificate>> found = tls::ParseCertificates(*text);
   if (!found.ok()) {
     if (const auto revoked = tls::ParseRevocations(*text); revoked.ok()) return ShowRevocations(session, *revoked);
-    const bool is_key = text->find("PRIVATE KEY-----") != std::string::npos;
+    const bool is_key = text->contains("PRIVATE KEY-----");
     return session.Fail(
         CertUsageError(options.file + " " +
                        (is_key ? "holds a private key; its certificate is the file beside it" : std::string(found.status().message()))));

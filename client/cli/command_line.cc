@@ -20,7 +20,7 @@ std::string DefaultText(const Value& value) {
 }
 
 std::string HelpWithDefault(const std::string& help, const std::string& value) {
-  return value.empty() || help.find("default: ") != std::string::npos ? help : help + "; default: " + value;
+  return value.empty() || help.contains("default: ") ? help : help + "; default: " + value;
 }
 
 }  // namespace

@@ -152,7 +152,7 @@ client::Result<int64_t> WriteExport(Session& session, copy::Source& source, cons
 
 // Empty: there is none.
 std::string ExportTargetProblem(const ExportArguments& arguments, const std::filesystem::file_status& existing) {
-  if (arguments.to.find("://") != std::string::npos) return "is a URL; write a local file, and upload that";
+  if (arguments.to.contains("://")) return "is a URL; write a local file, and upload that";
   if (exists(existing) && !is_regular_file(existing)) return "is not a regular file; name a file, or -";
   const std::string suffix = LowerCase(std::filesystem::path(arguments.to).extension());
   constexpr std::array kOtherFormats = {".avro", ".bz2", ".csv", ".gz", ".orc", ".tsv", ".xlsx", ".xz", ".zip", ".zst"};

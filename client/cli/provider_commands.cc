@@ -33,7 +33,7 @@ struct ProviderOptions {
 bool HasSeveralMappings(std::string_view rule) {
   const std::string attribute = LowerCase(TrimSpace(rule.substr(0, rule.find('='))));
   const bool in_directory = attribute == "cn" || attribute == "ou" || attribute == "o" || attribute == "uid" || attribute == "dc";
-  if (in_directory) return rule.find(',') != std::string_view::npos && std::ranges::count(rule.substr(0, rule.find(',')), '=') > 1;
+  if (in_directory) return rule.contains(',') && std::ranges::count(rule.substr(0, rule.find(',')), '=') > 1;
   const size_t comma = rule.rfind(',');
   if (comma == std::string_view::npos || std::ranges::count(rule.substr(comma), '=') != 1) return false;
   const size_t equals = rule.rfind('=', comma);

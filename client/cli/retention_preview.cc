@@ -52,7 +52,7 @@ LoweredLimits LoweredLimitsOf(TopicSettings before, TopicSettings after) {
     const std::optional<int64_t> new_limit = ParseWholeNumber(after[name]);
     return old_limit && new_limit >= old_limit ? std::nullopt : new_limit;
   };
-  const auto compacts = [](const std::string& cleanup) { return cleanup.find("compact") != std::string::npos; };
+  const auto compacts = [](const std::string& cleanup) { return cleanup.contains("compact"); };
   return {.retention_ms = lowered("retention_ms"),
           .retention_bytes = lowered("retention_bytes"),
           .starts_compaction = compacts(after["cleanup"]) && !compacts(before["cleanup"]),

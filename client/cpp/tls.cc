@@ -26,7 +26,7 @@ Result<std::shared_ptr<const TlsKeys>> ReadTlsKeys(const TlsOptions& options) {
 }
 
 std::string TlsTrouble(std::string_view said, const TlsKeys* keys) {
-  const auto has = [said](std::string_view words) { return said.find(words) != std::string_view::npos; };
+  const auto has = [said](std::string_view words) { return said.contains(words); };
   if (keys == nullptr) return "";
   if (has("wrong version number"))
     return "it speaks plain text, and we speak TLS: leave out the authority's certificate (--ca, FLOTILLA_CA)";

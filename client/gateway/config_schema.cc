@@ -155,7 +155,7 @@ Result<std::string> ParseBasePath(std::string_view text) {
   if (text.ends_with('/')) text.remove_suffix(1);
   const std::string path(text);
   if (path.empty()) return path;
-  if (!path.starts_with('/') || !IsMadeOf(path, "/.-_~") || (path + "/").find("//") != std::string::npos) {
+  if (!path.starts_with('/') || !IsMadeOf(path, "/.-_~") || (path + "/").contains("//")) {
     return BadValue("write a path such as /flotilla, of letters, digits and . - _ ~");
   }
   if (path == "/topics" || path == "/api" || path.starts_with("/topics/")) return BadValue("the API has routes there; use another path");

@@ -70,7 +70,7 @@ std::optional<Instant> ParseInstant(const std::string& text) {
   const size_t fraction = std::min(text.find('.'), text.size()) + 1;
   const bool is_too_fine = text.find_first_not_of('0', fraction + kNanosDigits) < text.find_first_not_of(kDigits, fraction);
   google::protobuf::Timestamp time;
-  if (text.find_first_not_of(kDigits) != kYearDigits || is_too_fine || text.find('\0') != std::string::npos ||
+  if (text.find_first_not_of(kDigits) != kYearDigits || is_too_fine || text.contains('\0') ||
       !google::protobuf::util::TimeUtil::FromString(text, &time)) {
     return std::nullopt;
   }

@@ -58,7 +58,7 @@ client::Result<std::optional<std::string_view>> TextInput::LastLine() {
     return std::optional<std::string_view>();
   }
   if (encoding_ > Encoding::kBytes && !IsUtf8(text_)) return TextInputError(Position() + ": broken UTF-16; save the file as UTF-8");
-  if (!options_.raw && line_number_ == 1 && text_.find('\r') != std::string::npos && text_.find('\r') + 1 < text_.size()) {
+  if (!options_.raw && line_number_ == 1 && text_.contains('\r') && text_.find('\r') + 1 < text_.size()) {
     return TextInputError(Position() + ": its lines end with CR alone, as old Macs wrote them; write them anew with tr '\\r' '\\n'" +
                           (options_.json ? "" : ", or take all as one record with --raw"));
   }
@@ -137,7 +137,7 @@ void TextInput::FindEncoding(bool more_may_come) {
   if (encoding_ != Encoding::kUnknown) return;
   const std::string_view head = options_.raw ? std::string_view() : std::string_view(undecoded_);  // raw input has no byte order mark
   const bool may_be_marked = !head.empty() && (options_.json || head[0] == '\xef' || head[0] == '\xfe' || head[0] == '\xff');
-  if (more_may_come && may_be_marked && head.size() < kMarkBytesMax && head.find('\n') == std::string_view::npos) return;
+  if (more_may_come && may_be_marked && head.size() < kMarkBytesMax && !head.contains('\n')) return;
   const auto begin = [&](Encoding encoding, size_t mark_bytes) {
     encoding_ = encoding;
     had_mark_ = mark_bytes > 0;

@@ -1,7 +1,7 @@
 # Writes the definitions of deploy/service/version.h. It runs in every build, and touches OUTPUT only if the text differs.
 #
 #   cmake -DVERSION=1.2.3 -DROOT=DIR -DOUTPUT=FILE -P version.cmake
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 3.25...4.4)
 
 set(commit unknown)
 if(EXISTS ${ROOT}/.git) # or git would name the commit of a repository around ROOT

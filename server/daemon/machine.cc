@@ -89,7 +89,7 @@ class MachineCheck {
     if (!opened.ok()) {
       const bool denied = !tier.credentials_file.empty() && ::access(tier.credentials_file.c_str(), R_OK) != 0 && errno == EACCES;
       // The service may have credentials in its environment that this process lacks.
-      const bool from_environment = tier.credentials_file.empty() && opened.message().find("AWS_") != std::string_view::npos;
+      const bool from_environment = tier.credentials_file.empty() && opened.message().contains("AWS_");
       findings_.push_back(
           {.warning = denied || from_environment, .section = "tier", .name = "location", .text = std::string(opened.message())});
     }

@@ -29,7 +29,7 @@ struct LogFile {
 std::optional<LogFile> Parse(const fs::path& path) {
   const std::string name = path.filename().string();
   const size_t before_pid = name.rfind('.');
-  if (!name.starts_with("flotillad.") || name.find(".log.") == std::string::npos || before_pid == 0) return std::nullopt;
+  if (!name.starts_with("flotillad.") || !name.contains(".log.") || before_pid == 0) return std::nullopt;
   const size_t before_time = name.rfind('.', before_pid - 1);
   if (before_time == std::string::npos) return std::nullopt;
   LogFile file{.path = path,

@@ -11,7 +11,7 @@ namespace {
 void Write(gpr_log_func_args* args) {
   const std::string_view file = args->file;
   const std::string_view file_name = file.substr(file.rfind('/') + 1);
-  const bool of_a_handshake = std::string_view(args->message).find("Handshake failed") != std::string_view::npos;
+  const bool of_a_handshake = std::string_view(args->message).contains("Handshake failed");
   if (args->severity != GPR_LOG_SEVERITY_ERROR) {
     LOG(INFO) << "grpc " << file_name << ':' << args->line << ' ' << args->message;
   } else if (of_a_handshake) {

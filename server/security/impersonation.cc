@@ -32,7 +32,7 @@ std::optional<std::string> ToPeerAddress(const std::string& text) {
   const bool ipv6 = host.starts_with('[') && host.ends_with(']');
   if (ipv6) host = host.substr(1, host.size() - 2);
   in6_addr parsed{};
-  if (host.find('\0') != std::string::npos || inet_pton(ipv6 ? AF_INET6 : AF_INET, host.c_str(), &parsed) != 1) return std::nullopt;
+  if (host.contains('\0') || inet_pton(ipv6 ? AF_INET6 : AF_INET, host.c_str(), &parsed) != 1) return std::nullopt;
   return (ipv6 ? "ipv6:" : "ipv4:") + text;
 }
 
@@ -81,7 +81,7 @@ Result<std::string> IdentifyGatewayClient(const metadata::Image& image, const Ga
   if (client.user.empty() || client.user == kNobody) return client.user;
   const Subject* user = FindUser(image, client.user);
   const std::string_view id = client.credential_id;
-  const bool has_roles = id.starts_with(kProviderCredential) && id.find('.') != std::string_view::npos;
+  const bool has_roles = id.starts_with(kProviderCredential) && id.contains('.');
   const RoleSet roles = DecodeRoles(has_roles ? id.substr(id.find('.') + 1) : "");
   if (user != nullptr && (id.empty() || HasCredential(image, *user, id, roles))) return PrincipalOf(*user, roles);
   return Refuse(Refusal::kUnauthenticated, "user " + Quoted(client.user) + " or its credential no longer exists; log in again");

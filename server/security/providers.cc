@@ -102,12 +102,12 @@ Status CheckKeySource(const v1::IdentityProvider& provider) {
     return InvalidField("keys_url", "is " + Quoted(provider.keys_url()) + "; use a URL with https://");
   }
   const bool discovers = provider.keys_url().empty() || !provider.client_id().empty();
-  if (discovers && (!oidc::IsSecureUrl(provider.issuer()) || provider.issuer().find('?') != std::string::npos)) {
+  if (discovers && (!oidc::IsSecureUrl(provider.issuer()) || provider.issuer().contains('?'))) {
     return InvalidField("issuer", "is " + Quoted(provider.issuer()) + "; use a URL with https://, or give the provider's keys");
   }
-  if (provider.issuer().find("/.well-known/") != std::string::npos) return InvalidField("issuer", "is the URL up to /.well-known/");
+  if (provider.issuer().contains("/.well-known/")) return InvalidField("issuer", "is the URL up to /.well-known/");
   // Every caller may read these.
-  if (provider.ca_certificates().find("PRIVATE KEY") != std::string::npos)
+  if (provider.ca_certificates().contains("PRIVATE KEY"))
     return WrongField("ca_certificates", "the provider's CA file has a private key; give only certificates");
   const Status parsed = provider.ca_certificates().empty() ? Status() : tls::ParseCertificates(provider.ca_certificates()).status();
   return parsed.ok() ? parsed : WrongField("ca_certificates", "the provider's CA file " + std::string(parsed.message()));

@@ -82,7 +82,7 @@ Result<std::string> ReadTextFile(const std::string& path) {
   }
   if (text.size() > kTextFileBytesMax) return Status(Reason::kInvalidArgument, path + " is larger than 1 MiB");
   if (!file.eof()) return Status(Reason::kInvalidArgument, "cannot read " + path + ": " + std::generic_category().message(errno));
-  if (text.find('\0') != std::string::npos) return Status(Reason::kInvalidArgument, path + " is UTF-16 or binary; save it as UTF-8");
+  if (text.contains('\0')) return Status(Reason::kInvalidArgument, path + " is UTF-16 or binary; save it as UTF-8");
   return std::string(Without(" \t\r\n", std::string_view(text).substr(text.starts_with("\xEF\xBB\xBF") ? 3 : 0)));
 }
 

@@ -60,7 +60,7 @@ Result<std::string> Ask(const http_client::Request& request, const Cancelled& ca
   const std::string code = XmlText(body, "Code");
   std::string said = code.empty() ? body : code + " " + XmlText(body, "Message");
   if (!secret.empty()) said = said.substr(0, said.find(secret));
-  if (said.find("SecretAccessKey") != std::string::npos) said.clear();
+  if (said.contains("SecretAccessKey")) said.clear();
   const bool transient = response->status >= 500 || response->status == 429 || code == "Throttling" || code == "IDPCommunicationError";
   return StoreError(transient ? Failure::kTransient : Failure::kDenied,
                     "HTTP " + std::to_string(response->status) + " " + EscapeBytes(said.substr(0, kIssuerMessageBytesMax)));

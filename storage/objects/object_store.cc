@@ -36,8 +36,8 @@ Status ObjectTooLarge(const std::string& name, size_t bytes_max) {
 
 Status CheckObjectName(const std::string& name) {
   const std::string framed = "/" + name + "/";
-  const bool valid = name.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789.-/") == std::string::npos &&
-                     framed.find("//") == std::string::npos && framed.find("/.") == std::string::npos;
+  const bool valid = name.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789.-/") == std::string::npos && !framed.contains("//") &&
+                     !framed.contains("/.");
   return valid ? Status() : Status(Reason::kInvalidArgument, "'" + name + "' is not the name of an object");
 }
 

@@ -20,8 +20,7 @@ constexpr std::string_view kUrlUnreserved = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghi
 constexpr size_t kS3MessageBytesMax = 300;
 
 bool IsUrlUnreserved(std::string_view text, std::string_view also = "") {
-  return std::all_of(text.begin(), text.end(),
-                     [also](char c) { return kUrlUnreserved.find(c) != std::string_view::npos || also.find(c) != std::string_view::npos; });
+  return std::all_of(text.begin(), text.end(), [also](char c) { return kUrlUnreserved.contains(c) || also.contains(c); });
 }
 
 // The content of the next element `tag`, which has no attributes. Advances `xml` past it.
@@ -73,8 +72,8 @@ bool IsS3Endpoint(std::string_view url) {
     if (!url.starts_with(scheme)) continue;
     const std::string_view rest = url.substr(scheme.size());
     const std::string_view host = rest.substr(0, rest.find('/'));
-    return !host.empty() && IsUrlUnreserved(host, ":[]") && IsUrlUnreserved(rest.substr(host.size()), "/") &&
-           rest.find("//") == std::string_view::npos && rest.find("/.") == std::string_view::npos;
+    return !host.empty() && IsUrlUnreserved(host, ":[]") && IsUrlUnreserved(rest.substr(host.size()), "/") && !rest.contains("//") &&
+           !rest.contains("/.");
   }
   return false;
 }
@@ -106,7 +105,7 @@ Status CheckS3Options(const S3Options& options) {
     return Status(Reason::kInvalidArgument, "'" + options.bucket + "' is not a bucket name; write s3://BUCKET/PREFIX");
   }
   const std::string path = "/" + S3KeyPrefix(options);
-  const auto has = [&path](const char* part) { return path.find(part) != std::string::npos; };
+  const auto has = [&path](const char* part) { return path.contains(part); };
   if (has("//") || has("/./") || has("/../")) {
     return Status(Reason::kInvalidArgument,
                   "the prefix '" + options.prefix + "' has an empty part, '.' or '..'; write s3://BUCKET/FOLDER/FOLDER");
@@ -132,8 +131,8 @@ std::string S3BucketUrl(const S3Options& options) {
   std::string url = options.endpoint.empty() ? "https://s3." + AwsDomain(options.region) : options.endpoint;
   if (!url.ends_with('/')) url += '/';
   const S3Addressing addressing = options.settings.addressing;
-  const bool is_virtual = addressing == S3Addressing::kAuto ? options.endpoint.empty() && options.bucket.find('.') == std::string::npos
-                                                            : addressing == S3Addressing::kVirtual;
+  const bool is_virtual =
+      addressing == S3Addressing::kAuto ? options.endpoint.empty() && !options.bucket.contains('.') : addressing == S3Addressing::kVirtual;
   return is_virtual ? url.insert(url.find("//") + 2, options.bucket + ".") : url + options.bucket + "/";
 }
 
@@ -194,7 +193,7 @@ std::vector<std::string> S3SignedHeaders(const std::string& region, const Creden
 
 Result<S3Page> ParseS3Page(std::string_view xml) {
   const Status invalid = StoreError(Failure::kUnavailable, "the response is not a complete ListObjectsV2 result; check the S3 endpoint");
-  if (xml.find("</ListBucketResult>") == std::string_view::npos) return invalid;
+  if (!xml.contains("</ListBucketResult>")) return invalid;
   S3Page page;
   if (XmlText(xml, "IsTruncated") == "true") {
     page.continuation_token = XmlText(xml, "NextContinuationToken");

@@ -37,12 +37,12 @@ struct S3Request {
 // Servers do not say which header of an upload they miss or reject.
 Status WithUploadAdvice(const Status& error, const S3Settings& settings) {
   const std::string message(error.message());
-  if (message.find("AccessDenied") != std::string::npos) {
+  if (message.contains("AccessDenied")) {
     const bool is_encrypted = settings.encryption != S3Encryption::kNone;
     return StoreError(Failure::kDenied, message + (is_encrypted ? ", which may require another encryption or KMS key, and the key's policy"
                                                                 : ", which may require --s3-encryption, or a node's tier.s3_encryption"));
   }
-  const auto has = [&message](const char* code) { return message.find(code) != std::string::npos; };
+  const auto has = [&message](const char* code) { return message.contains(code); };
   constexpr std::array kRefusalsOfHeaders = {"SignatureDoesNotMatch", "NotImplemented", "InvalidArgument", "InvalidRequest", "hecksum"};
   if (!settings.checksum || std::ranges::none_of(kRefusalsOfHeaders, has)) return error;
   return StoreError(FailureOf(error).value_or(Failure::kRejected),

@@ -21,7 +21,7 @@ Result<std::unique_ptr<Store>> OpenStore(const StoreOptions& options, const Cloc
   const std::string& location = options.location;
   if (!location.starts_with(kS3Scheme)) {
     // A mistyped URL must not become a local directory that passes for an off-site store.
-    if (location.find("://") != std::string::npos || location.starts_with("s3:")) {
+    if (location.contains("://") || location.starts_with("s3:")) {
       return Status(Reason::kInvalidArgument, "'" + location + "' is neither a directory nor s3://BUCKET/PREFIX");
     }
     if (location.starts_with("~/"))

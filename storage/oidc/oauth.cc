@@ -80,7 +80,7 @@ bool IsSecureUrl(std::string_view url) {
   if ((!plain && !url.starts_with("https://")) || url.size() > kUrlBytesMax || EscapeBytes(url, " \\#") != url) return false;
   url.remove_prefix(url.find('/') + 2);
   const std::string_view authority = url.substr(0, url.find_first_of("/?"));
-  if (authority.empty() || authority.find('@') != std::string_view::npos) return false;
+  if (authority.empty() || authority.contains('@')) return false;
   const std::string_view host = authority.substr(0, authority.ends_with(']') ? std::string_view::npos : authority.rfind(':'));
   return !plain || host == "localhost" || host == "127.0.0.1" || host == "[::1]";
 }
@@ -115,7 +115,7 @@ Result<Discovery> DiscoverKubernetes(const Http& http) {
       !std::getline(std::ifstream(kServiceAccountCa), request.ca_certificates, '\0')) {
     return Status(Reason::kInvalidArgument, "the controller is not in a Kubernetes pod with a service account token");
   }
-  const bool ipv6 = std::string_view(host).find(':') != std::string_view::npos;
+  const bool ipv6 = std::string_view(host).contains(':');
   const std::string server = "https://" + (ipv6 ? "[" + std::string(host) + "]" : host) + ":" + port;
   request.headers = {"Authorization: Bearer " + token};
   request.url = server + std::string(kDiscoveryPath);

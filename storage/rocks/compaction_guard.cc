@@ -87,6 +87,6 @@ void NoteTableCreation(const rocksdb::TableFileCreationBriefInfo& table) {
   running_compaction.output = table.file_path;
 }
 
-bool IsCancelledCompaction(const rocksdb::Status& status) { return status.ToString().find(kCancelled) != std::string::npos; }
+bool IsCancelledCompaction(const rocksdb::Status& status) { return status.ToString().contains(kCancelled); }
 
 }  // namespace flotilla::storage

@@ -129,7 +129,7 @@ Status CheckHost(const std::string& host) {
   const bool good = !labels.empty() && host.size() <= kHostBytesMax && IsLetterOrDigit(labels.front()) && IsLetterOrDigit(labels.back()) &&
                     std::all_of(labels.begin(), labels.end(), allowed);
   if (good) return {};
-  const bool has_port = host.find(':') != std::string::npos;
+  const bool has_port = host.contains(':');
   return Unusable("'" + host.substr(0, kHostBytesMax) + "' is not a valid host; write its name or its IP address" +
                   (has_port ? ", without a port" : ""));
 }

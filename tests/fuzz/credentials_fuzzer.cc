@@ -45,7 +45,7 @@ FLOTILLA_FUZZ(input) {
   CHECK_EQ(certified.ok() && certified->principal == "ann", input == "cn:ann");
   const security::PasswordKeys& keys = security::FindUser(kImage, "ann")->password();
   CHECK(security::DeriveKeys(input, keys).stored_key() != keys.stored_key());
-  CHECK(!security::CheckCertificateRule(input).ok() || input.find('*') != std::string_view::npos);
+  CHECK(!security::CheckCertificateRule(input).ok() || input.contains('*'));
   CHECK_LE(security::HostOf(input).size(), input.size());
   const auto client = security::ParseGatewayClient({.address = std::string(input), .user = "ann"});
   CHECK(!client.ok() || client->has_value());

@@ -143,7 +143,7 @@ std::vector<SelectedQueue> SelectQueueOutlines(const Manifest& manifest, const C
 
 bool BackupTopicHasPolicy(const backup::v1::Topic& topic, const std::string& cleanup_policy) {
   const auto found = topic.config().find("cleanup");
-  return found == topic.config().end() ? cleanup_policy == "delete" : found->second.find(cleanup_policy) != std::string::npos;
+  return found == topic.config().end() ? cleanup_policy == "delete" : found->second.contains(cleanup_policy);
 }
 
 std::map<std::string, std::string> RetentionLimits(const backup::v1::Topic& topic) {

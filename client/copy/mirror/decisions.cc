@@ -100,7 +100,7 @@ bool IsFromCluster(const v1::Topic& topic, v1::CopyOriginKind kind, const std::s
 
 bool IsCompacted(const SourceTopic& topic) {
   const auto cleanup = topic.config.find("cleanup");
-  return cleanup != topic.config.end() && cleanup->second.find("compact") != std::string::npos;
+  return cleanup != topic.config.end() && cleanup->second.contains("compact");
 }
 
 TopicAction DecideTopic(const TopicPair& pair) {

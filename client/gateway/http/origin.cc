@@ -35,14 +35,14 @@ bool OriginMatchesHost(std::string_view origin, std::string_view host) {
 
 std::optional<std::string> CanonicalIp(std::string_view text) {
   constexpr std::string_view kMappedIpv4 = "::ffff:";
-  if (text.find('\0') != std::string_view::npos) return std::nullopt;
-  const int family = text.find(':') == std::string_view::npos ? AF_INET : AF_INET6;
+  if (text.contains('\0')) return std::nullopt;
+  const int family = text.contains(':') ? AF_INET6 : AF_INET;
   in6_addr address{};
   if (::inet_pton(family, std::string(text).c_str(), &address) != 1) return std::nullopt;
   std::array<char, INET6_ADDRSTRLEN> buffer{};
   ::inet_ntop(family, &address, buffer.data(), buffer.size());
   std::string_view canonical = buffer.data();
-  if (canonical.starts_with(kMappedIpv4) && canonical.find('.') != std::string_view::npos) canonical.remove_prefix(kMappedIpv4.size());
+  if (canonical.starts_with(kMappedIpv4) && canonical.contains('.')) canonical.remove_prefix(kMappedIpv4.size());
   return std::string(canonical);
 }
 

@@ -43,7 +43,7 @@ Task<client::Result<std::string>> DescribeServer(const Services& services, Conte
 bool IsRegistryRequest(const Request& request, const std::vector<std::string>& path) {
   if (!IsRoot(path)) return schemas::IsRegistryPath(path.front()) || IsServerMetadata(path);
   const std::string accept = cli::LowerCase(std::string(FindField(request.headers, "accept").value_or("")));
-  return accept.find("vnd.schemaregistry") != std::string::npos || accept == "application/json";
+  return accept.contains("vnd.schemaregistry") || accept == "application/json";
 }
 
 Task<client::Error> ServeRegistry(const Services& services, Context& context) {

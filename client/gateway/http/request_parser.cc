@@ -76,7 +76,7 @@ struct RequestParser::State final : beast::http::basic_parser<true> {
     const bool needs_host = !framing.http_1_0 && settings.status_pages == nullptr;
     if (needs_host && CountHeaders("host") == 0) return BadRequest("an HTTP/1.1 request needs a Host header");
     if (std::optional<AbsoluteTarget> absolute = SplitAbsoluteTarget(request.target)) {
-      if (absolute->authority.empty() || absolute->authority.find('@') != std::string::npos) {
+      if (absolute->authority.empty() || absolute->authority.contains('@')) {
         return BadRequest("a request target in absolute form needs a host, and must not have a user or password");
       }
       // The target's authority overrides the Host header.

@@ -46,7 +46,7 @@ config::Address AddressOf(const sockaddr_storage& address, socklen_t length) {
   std::array<char, NI_MAXHOST> host{};
   ::getnameinfo(reinterpret_cast<const sockaddr*>(&address), length, host.data(), host.size(), nullptr, 0, NI_NUMERICHOST);
   std::string_view text = host.data();
-  if (text.starts_with(kMappedIpv4) && text.find('.') != std::string_view::npos) text.remove_prefix(kMappedIpv4.size());
+  if (text.starts_with(kMappedIpv4) && text.contains('.')) text.remove_prefix(kMappedIpv4.size());
   const uint16_t port = address.ss_family == AF_INET6 ? reinterpret_cast<const sockaddr_in6*>(&address)->sin6_port
                                                       : reinterpret_cast<const sockaddr_in*>(&address)->sin_port;
   return {.host = std::string(text.substr(0, text.find('%'))), .port = ntohs(port)};

@@ -73,7 +73,7 @@ bool IsAvroName(std::string_view name) {
 
 std::string FullName(std::string_view name, std::string_view space) {
   if (name.starts_with('.')) return std::string(name.substr(1));
-  return space.empty() || name.find('.') != std::string_view::npos ? std::string(name) : std::string(space) + "." + std::string(name);
+  return space.empty() || name.contains('.') ? std::string(name) : std::string(space) + "." + std::string(name);
 }
 
 std::string_view RelativeName(std::string_view name, std::string_view space) {

@@ -24,7 +24,7 @@ struct JsonSchemaParts {
 
 // Enough of RFC 3986 for $id and $ref: an absolute URI, a path from the root, or a path from the base's folder.
 std::string ResolveUri(std::string_view base, std::string_view uri) {
-  if (uri.empty() || uri.find(':') != std::string_view::npos) return std::string(uri.empty() ? base : uri);
+  if (uri.empty() || uri.contains(':')) return std::string(uri.empty() ? base : uri);
   const size_t host = base.find("://");
   const size_t root = host == std::string_view::npos ? 0 : std::min(base.find('/', host + 3), base.size());
   if (uri.starts_with('/')) return std::string(base.substr(0, root)).append(uri);
@@ -57,7 +57,7 @@ class JsonSchemaParser {
 
   const JsonRules* Add(size_t index, const Json& document) {
     const std::string_view draft = TextOf(document, "$schema");
-    Scope scope{.document = index, .ref_hides_siblings = draft.find("/draft/20") == std::string_view::npos};
+    Scope scope{.document = index, .ref_hides_siblings = !draft.contains("/draft/20")};
     Register(documents_[index].name, document, scope);
     return RulesOf(document, scope);
   }

@@ -167,8 +167,7 @@ constexpr Route kRoutes[] = {
 };
 
 bool IsAmong(std::string_view word, std::string_view alternatives) {
-  return word.find('|') == std::string_view::npos &&
-         ("|" + std::string(alternatives) + "|").find("|" + std::string(word) + "|") != std::string::npos;
+  return !word.contains('|') && ("|" + std::string(alternatives) + "|").find("|" + std::string(word) + "|") != std::string::npos;
 }
 
 bool MatchPath(std::string_view pattern, ApiCall& call) {

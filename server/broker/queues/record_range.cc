@@ -114,7 +114,7 @@ void IndexDeadLetter(IndexedRecord record, RecordRange* range) {
   std::optional<queues::DeadLetter> letter = queues::DecodeDeadLetter(record.bytes);
   if (!letter) {
     // A forged letter may have been decompressed in vain. Ending the range bounds the work of one fetch.
-    if (record.bytes.find("flotilla-wrapped") != std::string_view::npos) range->memory_bytes += kRangeBytesMax;
+    if (record.bytes.contains("flotilla-wrapped")) range->memory_bytes += kRangeBytesMax;
     return;
   }
   if (letter->record.has_key()) record.key_hash = queues::KeyHash(letter->topic, letter->record.key());

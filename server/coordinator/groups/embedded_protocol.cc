@@ -1,5 +1,7 @@
 #include "server/coordinator/groups/embedded_protocol.h"
 
+#include <bit>
+
 #include "storage/base/coding.h"
 
 namespace flotilla::groups {
@@ -7,9 +9,9 @@ namespace {
 
 constexpr uint32_t kNullLength = UINT32_MAX;
 
-uint16_t ReadBig16(ByteReader& in) { return __builtin_bswap16(in.Little<uint16_t>()); }
-uint32_t ReadBig32(ByteReader& in) { return __builtin_bswap32(in.Little<uint32_t>()); }
-void AppendBig16(uint16_t value, std::string* out) { AppendLittle<uint16_t>(__builtin_bswap16(value), out); }
+uint16_t ReadBig16(ByteReader& in) { return std::byteswap(in.Little<uint16_t>()); }
+uint32_t ReadBig32(ByteReader& in) { return std::byteswap(in.Little<uint32_t>()); }
+void AppendBig16(uint16_t value, std::string* out) { AppendLittle<uint16_t>(std::byteswap(value), out); }
 
 std::string_view ReadUserData(ByteReader& in) {
   const uint32_t length = ReadBig32(in);

@@ -30,7 +30,7 @@ Status CheckPrefix(std::string_view field, std::string_view prefix) {
   FLOTILLA_RETURN_IF_ERROR(CheckText(field, prefix, limits::kPathBytesMax));
   if (prefix.front() != '/')
     return InvalidField(field, Quoted(prefix) + " does not begin with '/'; write " + Quoted("/" + std::string(prefix)));
-  if (prefix.find("//") != std::string_view::npos) return InvalidField(field, Quoted(prefix) + " has an empty part; write one '/' for two");
+  if (prefix.contains("//")) return InvalidField(field, Quoted(prefix) + " has an empty part; write one '/' for two");
   return {};
 }
 

@@ -110,11 +110,11 @@ class DiskSpaceTest : public DiskTest {
   std::string NewestOptionsFile() const {
     std::string newest;
     for (const std::string& path : FilesOfKind(database(), FileKind::kAny)) {
-      if (path.find("/OPTIONS-") != std::string::npos && !path.ends_with(".dbtmp")) newest = path;
+      if (path.contains("/OPTIONS-") && !path.ends_with(".dbtmp")) newest = path;
     }
     return FileContent(newest).value_or("");
   }
-  bool CompactionsAreHeld() const { return NewestOptionsFile().find("disable_auto_compactions=true") != std::string::npos; }
+  bool CompactionsAreHeld() const { return NewestOptionsFile().contains("disable_auto_compactions=true"); }
 
   std::shared_ptr<SmallDisk> disk_ = std::make_shared<SmallDisk>(options_.directory);
   // Only what is reported: no write fails.

@@ -300,7 +300,7 @@ TEST_P(WriteOnceTest, ABackupByHardLinkStaysWholeAndHoldsUpNoOtherFile) {
   const std::string backup = *FileContent(scratch_ / "backup");
   Trim(kNeighbour, neighbour_.at());
   ExpectKeptToFallTo(52 * kLarge + backup.size());
-  EXPECT_TRUE(WaitUntil([&] { return store_->space_problems().reclaim_error.find("hard link") != std::string::npos; }));
+  EXPECT_TRUE(WaitUntil([&] { return store_->space_problems().reclaim_error.contains("hard link"); }));
   EXPECT_TRUE(FileContent(scratch_ / "backup") == backup);
 }
 

@@ -117,7 +117,7 @@ TEST_F(EveryOptionTest, NumbersAreDecimal) {
     for (const char* wrong : {"0x10", "inf", "nan", "true", "99999999999999999999999x"}) {
       EXPECT_THAT(Refusal(declared, wrong), Not(IsEmpty())) << declared.label << " " << wrong;
     }
-    if (refusal.find("whole decimal number") == std::string::npos) continue;
+    if (!refusal.contains("whole decimal number")) continue;
     ++integers;
     EXPECT_EQ(Refusal(declared, "010"), "") << declared.label;
     EXPECT_THAT(declared.option->results(), ElementsAre("10")) << declared.label;

@@ -217,7 +217,7 @@ class ChangingLife {
   static void Note(const std::string& record, std::map<std::string, std::string>* table) {
     const std::string key = record.substr(0, record.find('=')).substr(record.find(':') + 1);
     table->erase(key);
-    if (record.find('=') != std::string::npos) table->emplace(key, record);
+    if (record.contains('=')) table->emplace(key, record);
   }
 
   static std::map<std::string, std::string> TableOf(const std::vector<std::string>& records) {

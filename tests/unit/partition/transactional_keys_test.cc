@@ -333,7 +333,7 @@ class LogModel {
     for (const std::string& record : records) {
       const std::string key = record.substr(0, record.find('=')).substr(record.find(':') + 1);
       table.erase(key);
-      if (record.find('=') != std::string::npos) table.emplace(key, record);
+      if (record.contains('=')) table.emplace(key, record);
     }
     return table;
   }

@@ -110,7 +110,7 @@ class ViewStreamBuffer final : public std::streambuf {
 
 std::string AdviceForLine(std::string_view line, std::string_view message) {
   if (message.starts_with("unknown field")) return "; to store each line as a value, add format=values";
-  if (message.starts_with("invalid JSON") && line.find("}{") != std::string_view::npos) {
+  if (message.starts_with("invalid JSON") && line.contains("}{")) {
     return "; each object needs its own line, and curl -d drops line breaks: use --data-binary";
   }
   return "";

@@ -101,7 +101,7 @@ client::Result<ReadQuery> ParseReadQuery(const std::string& topic, const Request
   ReadQuery query;
   query.topic = topic;
   const std::string accept = cli::LowerCase(std::string(FindField(request.headers, "accept").value_or("")));
-  query.is_stream = accept.find("text/event-stream") != std::string::npos;
+  query.is_stream = accept.contains("text/event-stream");
   query.newest_first = parameters.Choice("order", {"oldest", "newest"}) == "newest";
   if (query.is_stream && query.newest_first) parameters.Fail("an event stream is always oldest first; leave out order=newest");
   const std::string_view last_event_id = query.is_stream ? FindField(request.headers, "last-event-id").value_or("") : "";

@@ -59,7 +59,7 @@ std::optional<int64_t> Parameters::Time(std::string_view name, int64_t now_ms) {
   }
   const std::optional<int64_t> time = cli::ParseTime(*text, now_ms);
   if (time) return time;
-  const bool has_space = text->find(' ') != std::string_view::npos;
+  const bool has_space = text->contains(' ');
   Fail(std::string(name) + ": " + cli::WrongTime(cli::Excerpt(*text)) + (has_space ? "; in a URL, write + as %2B" : ""));
   return std::nullopt;
 }

@@ -72,7 +72,7 @@ TextSearch::TextSearch(std::string_view text) : text_(FoldCase(std::string(text)
 
 bool TextSearch::Matches(std::string_view bytes) const {
   if (bytes.size() >= text_.size() && ContainsBytes(FoldCase(std::string(bytes)), text_)) return true;
-  const bool may_differ = !json_forms_.empty() || bytes.find('\\') != std::string_view::npos;
+  const bool may_differ = !json_forms_.empty() || bytes.contains('\\');
   if (!may_differ || !LooksLikeJson(bytes)) return false;
   const std::string normal = NormalizeJson(bytes, /*in_string=*/false);
   return ContainsBytes(normal, text_) ||

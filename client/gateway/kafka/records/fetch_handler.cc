@@ -38,7 +38,7 @@ kafka_batch::Compression StoredCompressionMax(Context& context) {
 // The Java client, librdkafka, franz-go and Sarama have it built in. Others, such as kafka-python, need an optional package.
 bool HasLz4(const ConnectionState& connection) {
   constexpr std::string_view kNames[] = {"apache-kafka-java", "rdkafka", "confluent-kafka", "kgo", "sarama"};
-  return std::ranges::any_of(kNames, [&](std::string_view name) { return connection.client_software.find(name) != std::string::npos; });
+  return std::ranges::any_of(kNames, [&](std::string_view name) { return connection.client_software.contains(name); });
 }
 
 class FetchOperation {

@@ -16,7 +16,7 @@ namespace {
 wire::RecordRules RulesOf(const TopicSettings& topic, int64_t now_ms) {
   SettingValues settings = topic.settings.topic;
   for (const SettingValues& layer : {topic.settings.cluster, topic.settings.defaults}) settings.insert(layer.begin(), layer.end());
-  wire::RecordRules rules{.needs_key = settings["cleanup"].find("compact") != std::string::npos};
+  wire::RecordRules rules{.needs_key = settings["cleanup"].contains("compact")};
   if (rules.needs_key && settings["key_placement"] == "hash") rules.partition_count = topic.partition_count;
   if (settings["timestamp_type"] == "append") return rules;
   const int64_t behind_ms = ParseNumber<int64_t>(settings["timestamp_behind_ms_max"]).value_or(-1);

@@ -34,7 +34,7 @@ bool RetriesRefusal(Context& context) {
   const ConnectionState& connection = context.connection();
   if (connection.is_kafkajs()) return false;
   const std::string& software = connection.client_software;
-  const bool is_librdkafka = software.find("rdkafka") != std::string::npos || software.find("confluent-kafka") != std::string::npos;
+  const bool is_librdkafka = software.contains("rdkafka") || software.contains("confluent-kafka");
   return !is_librdkafka || context.header().api_key != wire::ApiKey::kProduce;
 }
 
