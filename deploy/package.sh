@@ -35,7 +35,9 @@ if [ -z "$build" ]; then
   step "build" configure package
   cmake --build --preset package --target flotillad flotilla flotilla_gateway
 fi
-built=$("$build/client/cli/flotilla" --version)
+# Where the package is installed there is only Debian's libstdc++, also if this machine has a newer one.
+built=$(LD_LIBRARY_PATH=/usr/lib/$(dpkg-architecture -qDEB_HOST_MULTIARCH) "$build/client/cli/flotilla" --version) ||
+  fail "the programs in $build are missing, or need a newer libstdc++ than Debian's; leave out --build-dir"
 [ "$built" = "flotilla $version" ] || fail "$build has $built, and the sources are $version; build again"
 cmake --build "$build" --target flotilla_shared_client
 

@@ -150,7 +150,10 @@ run_set() {
       if setarch -R true 2>/dev/null; then personality=(setarch -R); fi
       ctest_set tsan tsan
       ;;
-    scenes | sim | crash | clients | kafka | torture | abuse | deploy | upgrade | kubernetes | ci) ctest_set release "$1" ;;
+    scenes | sim | crash | kafka | torture | abuse | ci) ctest_set release "$1" ;;
+    clients | deploy | upgrade | kubernetes) # they install the Debian packages
+      if build package --target flotillad flotilla flotilla_gateway; then ctest_set release "$1"; else failed=1; fi
+      ;;
     lint) ctest_set release lint --target flotilla_python_stubs ;;
     fuzz) ctest_set fuzz fuzz ;;
     mutants) script_set tests/mutants/run.sh ;;

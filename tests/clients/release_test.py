@@ -1,7 +1,4 @@
-"""deploy/release.sh, and the README's commands that install from its folder.
-
-    release_test.py BUILD_DIRECTORY
-"""
+"""deploy/release.sh, and the README's commands that install from its folder."""
 
 import pathlib
 import re
@@ -22,7 +19,7 @@ class ReleaseTest(InstallScene):
     @classmethod
     def setUpClass(cls):
         cls.release = pathlib.Path(cls.enterClassContext(tempfile.TemporaryDirectory(prefix="flotilla release ")))
-        run(ROOT, "deploy/release.sh", "--build-dir", BUILD, "--output", cls.release)
+        run(ROOT, "deploy/release.sh", "--output", cls.release)
         cls.version = run(ROOT, "deploy/version.sh").strip()
         super().setUpClass()
 
@@ -62,7 +59,7 @@ class ReleaseTest(InstallScene):
         self.install("Java client")
         dependency = re.search("```xml\n(.*?)```", (ROOT / "client/java/README.md").read_text(), re.S)[1]
         (self.folder / "pom.xml").write_text(JAVA_PROJECT % dependency)
-        run(self.folder, "mvn", "--batch-mode", "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies")
+        run(self.folder, "mvn", "--batch-mode", "org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies")
         self.assert_it_reads_what_it_wrote("java", "-cp", self.folder / "target/dependency/*", program)
 
     def test_go(self):
@@ -74,5 +71,4 @@ class ReleaseTest(InstallScene):
 
 if __name__ == "__main__":
     drivers.require(["git", "mvn", "javac", "npm"], "the release")
-    BUILD = sys.argv.pop(1)
     main()

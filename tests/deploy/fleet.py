@@ -28,7 +28,7 @@ storage:
 
 def make_package(directory):
     """The .deb; once more with a higher version, to upgrade to."""
-    machines.call(ROOT / "deploy/package.sh", "--build-dir", BUILD, "--output", directory)
+    machines.call(ROOT / "deploy/package.sh", "--output", directory)
     deb = next(directory.glob("flotilla_*.deb"))
     machines.call("dpkg-deb", "-R", deb, directory / "next")
     control = directory / "next/DEBIAN/control"

@@ -47,7 +47,7 @@ target_link_libraries(app PRIVATE flotilla::protos)
 
 def setUpModule():
     unittest.addModuleCleanup(TEMPORARY.cleanup)
-    output(DEPLOY / "package.sh", "--build-dir", os.environ["FLOTILLA_BUILD_DIR"], "--output", WORK)
+    output(DEPLOY / "package.sh", "--output", WORK)
 
 
 class DevelopmentPackageTest(unittest.TestCase):

@@ -482,7 +482,7 @@ def main():
         sys.exit(77)
     with tempfile.TemporaryDirectory(prefix="flotilla_kubernetes_", dir="/var/tmp") as folder:
         if "FLOTILLA_IMAGE_FILE" not in os.environ:
-            package = run(CHART.parent / "package.sh", "--build-dir", os.environ["FLOTILLA_BUILD_DIR"], "--output", folder).split("\n")[-2]
+            package = run(CHART.parent / "package.sh", "--output", folder).split("\n")[-2]
             os.environ["FLOTILLA_IMAGE_FILE"] = run(CHART.parent / "image.sh", "--package", package, "--output", folder).strip()
         os.environ["FLOTILLA_MACHINE_FOLDER"] = folder
         sys.exit(run_in_namespaces())

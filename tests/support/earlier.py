@@ -1,4 +1,5 @@
 """The Debian package of an earlier commit, built by that commit's own deploy/package.sh."""
+import os
 import pathlib
 import subprocess
 import sys
@@ -7,6 +8,8 @@ import tempfile
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 CACHE = ROOT / "build/earlier"
 SKIPPED = 77
+# Those commits know no other compiler, CMake or libstdc++.
+DEBIAN_TOOLS = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "CLANG_NO_DEFAULT_CONFIG": "1"}
 
 
 def commit_argument():
@@ -31,7 +34,7 @@ def package_of(commit):
         with tempfile.TemporaryDirectory(dir=CACHE) as work:
             sources = subprocess.run(["git", "archive", commit], cwd=ROOT, stdout=subprocess.PIPE, check=True).stdout
             subprocess.run(["tar", "-x"], cwd=work, input=sources, check=True)
-            subprocess.run(["deploy/package.sh", "--output", "packages"], cwd=work, check=True)
+            subprocess.run(["deploy/package.sh", "--output", "packages"], cwd=work, env=os.environ | DEBIAN_TOOLS, check=True)
             pathlib.Path(work, "packages").rename(folder)
     return next(folder.glob("flotilla_*.deb"))
 
