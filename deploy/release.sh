@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds everything that users install into one folder, with SHA256SUMS. Needs a git clone, and the registries of Maven and npm.
+# Builds everything that users install into one folder, with SHA256SUMS. Needs a git clone, JDK 25, Maven 3.10 and Node.js 26.
 #
 #   deploy/release.sh                              # builds, and writes build/flotilla-VERSION/
 #   deploy/release.sh --build-dir DIR --output DIR # from programs that are built already
@@ -63,11 +63,10 @@ output=${output:-$ROOT/build/flotilla-$version}
 mkdir -p "$output"
 [ -w "$output" ] || fail "cannot write to $output"
 
-needed=(git "${PACKAGING_PACKAGES[@]}" "${CLIENT_TEST_PACKAGES[@]}" protobuf-compiler protobuf-compiler-grpc)
-command -v mvn >/dev/null || needed+=(maven)
-command -v javac >/dev/null || needed+=(default-jdk-headless)
-command -v npm >/dev/null || needed+=(npm)
-ensure_packages "${needed[@]}"
+for tool in javac mvn npm; do
+  command -v "$tool" >/dev/null || fail "$tool is not installed; the client packages need JDK 25, Maven 3.10 and Node.js 26"
+done
+ensure_packages git "${PACKAGING_PACKAGES[@]}" "${CLIENT_TEST_PACKAGES[@]}" protobuf-compiler protobuf-compiler-grpc
 commit=$(git describe --always --dirty --abbrev=12 --exclude='*') # as cmake/version.cmake gives it to the programs
 
 work=$(mktemp -d)

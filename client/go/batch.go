@@ -109,7 +109,7 @@ func (it *item) toProto(id *flotillav1.InitProducerResponse, codec flotillav1.Co
 	if it.partition == noPartition {
 		return &flotillav1.ProduceItem{Batch: records}
 	}
-	return &flotillav1.ProduceItem{Batch: records, Partition: proto.Int32(it.partition)}
+	return &flotillav1.ProduceItem{Batch: records, Partition: new(it.partition)}
 }
 
 // Fills in the metadata of the records that a response has placed. A placement names only the first offset in its

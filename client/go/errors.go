@@ -45,8 +45,7 @@ type Error struct {
 
 // ReasonOf is the broker's reason; UNSPECIFIED when there is none.
 func ReasonOf(err error) flotillav1.ErrorReason {
-	var failure *Error
-	if errors.As(err, &failure) {
+	if failure, ok := errors.AsType[*Error](err); ok {
 		return failure.Reason
 	}
 	return flotillav1.ErrorReason_ERROR_REASON_UNSPECIFIED
@@ -149,8 +148,7 @@ func newError(reason flotillav1.ErrorReason, format string, values ...any) *Erro
 
 // Converts the error that ended a call or a stream. If a broker ended it, its error is in the trailer.
 func errorFrom(err error, trailer metadata.MD) *Error {
-	var known *Error
-	if errors.As(err, &known) {
+	if known, ok := errors.AsType[*Error](err); ok {
 		return known
 	}
 	if words := trailer.Get("flotilla-error-bin"); len(words) > 0 {

@@ -62,7 +62,7 @@ type loop struct {
 }
 
 func newPoller(client *Client, source source, logAttributes ...any) *poller {
-	p := &poller{retrier: retrier{client: client, waits: waitLog{attributes: logAttributes}}, source: source}
+	p := &poller{client: client, waits: waitLog{attributes: logAttributes}, source: source}
 	p.stopped, p.stop = context.WithCancel(context.Background())
 	return p
 }

@@ -64,7 +64,7 @@ def eslint(scratch):
         shutil.copy(HERE.parent / script, scratch / "src")
     shutil.copy(HERE / "node/eslint.config.mjs", scratch)
     (scratch / "package.json").write_text("{}")
-    packages = ["eslint@9", "@eslint/js@9", "typescript-eslint@8", "typescript@5.9"]
+    packages = ["eslint@10", "@eslint/js@10", "typescript-eslint@8", "typescript@6.0"]  # typescript-eslint supports no later one
     run(scratch, "npm", "install", "--no-audit", "--prefer-offline", "--ignore-scripts", *packages)
     run(scratch, "node_modules/.bin/eslint", "--max-warnings=0", "src")
 

@@ -81,7 +81,7 @@ def build_go(folder, module):
 def _install_python(folder):
     source = folder / "source"
     commit(source)
-    run(folder, sys.executable, "-m", "venv", "venv")
+    run(ROOT, "python3", "-m", "venv", folder / "venv")  # the user's Python, which may follow .python-version, not Debian's
     libraries = ["opentelemetry-api", "lz4", "zstandard", "gevent"]
     run(folder, "venv/bin/pip", "install", f"git+{source.as_uri()}#subdirectory=client/python", *libraries)
 

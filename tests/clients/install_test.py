@@ -64,15 +64,16 @@ class InstallTest(InstallScene):
         program = self.program("python", "pip", "main.py")
         (metadata,) = drivers.installed("python").glob("venv/lib/*/site-packages/flotilla_client-*.dist-info")
         oldest = [text.replace(">=", "==") for text in importlib.metadata.Distribution.at(metadata).requires]
-        run(self.folder, sys.executable, "-m", "pip", "install", "--target", ".", *oldest)
+        python = drivers.installed("python") / "venv/bin/python"
+        run(self.folder, python, "-m", "pip", "install", "--target", ".", *oldest)
         shutil.copytree(metadata.parent / "flotilla", self.folder / "flotilla")
-        self.assert_it_reads_what_it_wrote(sys.executable, "-S", "-u", program)
+        self.assert_it_reads_what_it_wrote(python, "-S", "-u", program)
 
     def test_node_as_a_bundle_beside_another_grpc_and_without_opentelemetry(self):
         program = self.program("js", "node", "main.mjs")
         program.write_text('import "@grpc/grpc-js";\n' + program.read_text())
         (self.folder / "package.json").write_text("{}")
-        packages = [*drivers.installed("node").glob("*.tgz"), "@grpc/grpc-js@1.10", "esbuild@0.25"]
+        packages = [*drivers.installed("node").glob("*.tgz"), "@grpc/grpc-js@1.10", "esbuild@0.28"]
         run(self.folder, "npm", "install", "--no-audit", "--ignore-scripts", *packages)
         banner = "--banner:js=import { createRequire } from 'module'; const require = createRequire(import.meta.url);"
         options = ["--bundle", "--platform=node", "--format=esm", "--outfile=bundle.mjs", banner]

@@ -2,7 +2,7 @@
 import * as zlib from "node:zlib";
 import protobuf = require("protobufjs/light");
 import { bytesOf, encode, int64Of, show, typeNamed } from "./codec";
-import { type BrokerError, FlotillaError, fromBroker, invalid } from "./errors";
+import { type BrokerError, fromBroker, invalid } from "./errors";
 import type { Codec, ProduceResponse } from "./generated";
 import { lz4 } from "./lz4";
 import { traceHeaders } from "./tracing";
@@ -38,9 +38,7 @@ export function compressorOf(compression: Compression = "none"): Compressor | un
   if (compression === "none") return undefined;
   if (compression === "lz4") return { codec: "CODEC_LZ4", compress: lz4 };
   if (compression !== "zstd") throw invalid(`compression is ${show(compression)}; it has to be "none", "lz4" or "zstd"`);
-  const compress = (zlib as { zstdCompressSync?: Compressor["compress"] }).zstdCompressSync;
-  if (!compress) throw new FlotillaError("UNSUPPORTED", `zstd needs Node 22.15 or later, and this is ${process.version}; use "lz4"`);
-  return { codec: "CODEC_ZSTD", compress };
+  return { codec: "CODEC_ZSTD", compress: zlib.zstdCompressSync };
 }
 
 /** A ProduceItem with these fields. A batch that compression would not make smaller is sent uncompressed. */

@@ -111,8 +111,8 @@ export class Login {
     if (this.closed) throw closedError();
     if (performance.now() < this.expiresAt) return this.current;
     if (!this.inFlight && this.waiters.size === 0) this.schedule(0).ref();
-    let waiter!: (outcome: string | FlotillaError) => void;
-    const ended = new Promise<string | FlotillaError>((resolve) => this.waiters.add((waiter = resolve)));
+    const { promise: ended, resolve: waiter } = Promise.withResolvers<string | FlotillaError>();
+    this.waiters.add(waiter);
     const cancel = (): void => waiter(new FlotillaError("CANCELLED", "the call was cancelled during the login", { retry: "SAFE" }));
     signal?.addEventListener("abort", cancel);
     if (signal?.aborted) cancel();

@@ -30,7 +30,7 @@ export interface ProducerOptions {
   bufferBytes?: number;
   /** How long after `send` a record fails, milliseconds. Also the longest that `flush` and `close` take. Default: 120,000. */
   deliveryTimeoutMs?: number;
-  /** Of each batch. "zstd" needs Node 22.15 or later. Default: "none". */
+  /** Of each batch. Default: "none". */
   compression?: Compression;
   /** A lock to write under. The records of earlier holders fail with LOCK_FENCED once the producer is `ready`. */
   fence?: { readonly name: string; readonly token: bigint };

@@ -11,7 +11,7 @@ import inspect
 import sys
 import threading
 from concurrent.futures import Future
-from typing import Any, AsyncIterator, Awaitable, Callable, Generic, TypeVar
+from typing import Any, AsyncIterator, Awaitable, Callable, Generic, Self, TypeVar
 
 from flotilla import tracing
 from flotilla.consumer import Consumer
@@ -23,7 +23,6 @@ from flotilla.transaction import Transaction
 from flotilla.v1 import transaction_pb2
 
 T = TypeVar("T")
-S = TypeVar("S", bound="_AsyncLifecycle")
 
 #: In the task of a rebalance callback: the _Calls that is waiting for it.
 _calling_back: contextvars.ContextVar[object] = contextvars.ContextVar("flotilla callback", default=None)
@@ -219,7 +218,7 @@ class _AsyncLifecycle:
         finally:
             await on_thread(self._source.close)
 
-    async def __aenter__(self: S) -> S:
+    async def __aenter__(self) -> Self:
         return self
 
     async def __aexit__(self, *_: Any) -> None:

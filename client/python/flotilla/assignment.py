@@ -5,7 +5,7 @@ from __future__ import annotations
 import dataclasses
 import time
 from collections import deque
-from typing import Any, Callable, Iterable, NamedTuple, Optional
+from typing import Any, Callable, Iterable, NamedTuple
 
 from flotilla.callbacks import not_run_error
 from flotilla.errors import Error, Retry, error_of
@@ -22,7 +22,7 @@ FETCH_BYTES = 1 << 20
 ITEMS_MAX = 1000  # partitions in a request
 _GONE = ("TOPIC_NOT_FOUND", "PARTITION_NOT_FOUND")
 
-Callback = Optional[Callable[[list[TopicPartition]], object]]
+Callback = Callable[[list[TopicPartition]], object] | None
 
 
 class Callbacks(NamedTuple):

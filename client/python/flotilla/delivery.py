@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import asyncio
 from concurrent.futures import Future
-from typing import Any, Callable, Generator, Protocol, Union
+from typing import Any, Callable, Generator, Protocol
 
 from flotilla.errors import Error
 from flotilla.records import RecordMetadata
 
 #: Why a record failed, or what tells the partition and offset of a record by its index in the batch.
-Outcome = Union[Error, Callable[[int], RecordMetadata]]
+Outcome = Error | Callable[[int], RecordMetadata]
 
 
 class _Sender(Protocol):

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import datetime
-from typing import Any, Iterable, Mapping, NamedTuple, Tuple, Union
+from typing import Any, Iterable, Mapping, NamedTuple
 
 from flotilla import tracing
 from flotilla.v1 import common_pb2, consume_pb2, records_pb2
 
-Headers = Union[Mapping[str, Union[bytes, str, None]], Iterable[Tuple[str, Union[bytes, str, None]]]]
+Headers = Mapping[str, bytes | str | None] | Iterable[tuple[str, bytes | str | None]]
 
 _POINTS = {"earliest": common_pb2.START_POINT_EARLIEST, "latest": common_pb2.START_POINT_LATEST}
 

@@ -11,14 +11,12 @@ import sys
 import threading
 import time
 from collections import deque
-from typing import Any, Callable, Generator, Iterable, Iterator, TypeVar
+from typing import Any, Callable, Generator, Iterable, Iterator, Self
 
 from flotilla import tracing
 from flotilla.backoff import ATTEMPT_S, Backoff
 from flotilla.errors import Error, Retry
 from flotilla.records import Record, TopicPartition
-
-S = TypeVar("S", bound="RecordSource")
 
 WAIT_S = 1.0  # of a fetch when there are no records; stop() takes so long
 
@@ -101,7 +99,7 @@ class RecordSource(abc.ABC):
         if self._fetching is not threading.current_thread():  # else this is a signal handler, and fetch() finishes it
             self.release()
 
-    def __enter__(self: S) -> S:
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(self, *_: Any) -> None:

@@ -27,7 +27,7 @@ def missing(options: argparse.Namespace, workloads: set[str]) -> list[str]:
     built |= {"client/gateway/flotilla-gateway": "flotilla_gateway"} if "gateway" in families else {}
     problems = [f"{options.build / name} does not exist; build the target {target}, or use --build"
                 for name, target in built.items() if not (options.build / name).exists()]
-    tools = [("go", "Go 1.26 or later", {"nats"}), ("javac", "a JDK 17 or later", {"kafka", "gateway"}),
+    tools = [("go", "Go 1.27 or later", {"nats"}), ("javac", "a JDK 25 or later", {"kafka", "gateway"}),
              ("mvn", "Maven", {"kafka", "gateway"})]
     problems += [f"{program} is not on the PATH; install {name}, or leave {' and '.join(sorted(users & families))} out of --systems"
                  for program, name, users in tools if users & families and not shutil.which(program)]

@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { after, before, test } from "node:test";
-import * as zlib from "node:zlib";
 import { install, startNodes, stopAll, until, unusedAddress } from "./nodes.mjs";
 import { Relay } from "./relay.mjs";
 
@@ -43,9 +42,6 @@ const committed = async (group) => (await describe(group)).partitions.map(({ off
 
 for (const compression of ["lz4", "zstd"]) {
   test(`the broker decompresses what ${compression} has compressed`, async () => {
-    if (compression === "zstd" && !zlib.zstdCompressSync) {
-      return assert.throws(() => client.producer("t", { compression }), { reason: "UNSUPPORTED", message: /Node 22/ });
-    }
     await client.createTopic(compression, { partitions: 1 });
     // Around the limits of the format: a length in the token, in one more byte, in several, and the end of a block.
     const sizes = [0, 1, 12, 13, 14, 15, 16, 19, 20, 269, 270, 274, 525, 65_520, 65_527, 65_528, 65_529, 65_536, 200_000];

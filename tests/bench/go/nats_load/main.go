@@ -70,7 +70,7 @@ func main() {
 	for input := bufio.NewScanner(os.Stdin); input.Scan(); {
 		command, rest, _ := strings.Cut(input.Text(), " ")
 		a := arguments{}
-		for _, word := range strings.Fields(rest) {
+		for word := range strings.FieldsSeq(rest) {
 			key, value, _ := strings.Cut(word, "=")
 			a[key] = value
 		}

@@ -234,7 +234,7 @@ public final class Flotilla implements AutoCloseable {
     brokers.close();
     OPEN.remove(brokers);
     if (!failures.isEmpty()) {
-      RuntimeException first = failures.get(0);
+      RuntimeException first = failures.getFirst();
       failures.stream().filter(other -> other != first).forEach(first::addSuppressed);
       throw first;
     }

@@ -152,7 +152,7 @@ public final class HeldLock implements AutoCloseable {
   /** False: the session has ended. */
   private boolean queue(ToLongFunction<LockRequest> ask, Deadline end) {
     while (isHeld()) {
-      int waitMs = (int) Math.max(0, Math.min(CALL_MS, end.timeRemaining(MILLISECONDS)));
+      int waitMs = Math.clamp(end.timeRemaining(MILLISECONDS), 0, CALL_MS);
       try {
         token = ask.applyAsLong(LockRequest.newBuilder().setName(name).setSession(session)
             .setTryOnce(waitMs == 0).setMaxWaitMs(waitMs).setKeepPlace(waitMs > 0).build());

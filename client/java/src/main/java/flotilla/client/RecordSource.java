@@ -131,7 +131,7 @@ public abstract sealed class RecordSource implements Iterable<ConsumedRecord>, A
     if (offset < 0) {
       throw new IllegalArgumentException("offset " + offset + " is negative; offsets count from 0");
     }
-    records.seek(assigned(List.of(partition)).get(0), offset);
+    records.seek(assigned(List.of(partition)).getFirst(), offset);
     positionsChanged();
   }
 
@@ -282,7 +282,7 @@ public abstract sealed class RecordSource implements Iterable<ConsumedRecord>, A
     fetching = Thread.currentThread();
     try {
       while (!calls.isStopped() && !exhausted()) {
-        long waitMs = end == null ? WAIT_MS_MAX : Math.max(0, Math.min(WAIT_MS_MAX, end.timeRemaining(MILLISECONDS)));
+        long waitMs = end == null ? WAIT_MS_MAX : Math.clamp(end.timeRemaining(MILLISECONDS), 0, WAIT_MS_MAX);
         if (refill((int) waitMs) && !records.buffered.isEmpty() && !calls.isStopped()) {
           processing = Thread.currentThread();
           return true;

@@ -13,6 +13,6 @@ public final class RetryAfterException extends RuntimeException {
   /** The delay is at most 30 days. After the last attempt, the dead letter has the message. */
   public RetryAfterException(Duration delay, String message) {
     super(message);
-    delayMs = Math.min(Math.max(TimeUnit.MILLISECONDS.convert(delay), 0), DELAY_MS_MAX);
+    delayMs = Math.clamp(TimeUnit.MILLISECONDS.convert(delay), 0, DELAY_MS_MAX);
   }
 }

@@ -61,6 +61,7 @@ final class Tracing {
     }
 
     @Override
+    @SuppressWarnings("deprecation") // abstract in the older versions of the API that a program may have
     public Iterable<String> keys(List<Header> headers) {
       return headers.stream().map(Header::getKey).toList();
     }

@@ -92,7 +92,7 @@ public final class Transaction {
           "a transaction holds at most 8 MiB, and 1000 topics and explicit partitions; send less in each, or lower "
               + "maxRecords");
     }
-    items.computeIfAbsent(destination, unused -> new ArrayList<>()).add(message);
+    items.computeIfAbsent(destination, _ -> new ArrayList<>()).add(message);
     bytes = size;
   }
 
