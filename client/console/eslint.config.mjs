@@ -5,7 +5,7 @@ import ts from "typescript-eslint";
 export default [
   js.configs.recommended,
   ...ts.configs.recommendedTypeChecked,
-  hooks.configs["recommended-latest"],
+  hooks.configs.flat.recommended,
   {
     languageOptions: { parserOptions: { projectService: true } },
     rules: {

@@ -5,8 +5,8 @@
 set -euo pipefail
 cd -P "$(dirname "${BASH_SOURCE[0]}")/../.."
 
-# Debian's ESLint cannot read TSX.
-readonly ESLINT_PACKAGES=(eslint@9.39.5 @eslint/js@9.39.5 typescript-eslint@8.77.0 eslint-plugin-react-hooks@5.2.0 typescript@5.9.3)
+# Debian's ESLint cannot read TSX. typescript-eslint supports TypeScript up to 6.0.
+readonly ESLINT_PACKAGES=(eslint@10.17.0 @eslint/js@10.0.1 typescript-eslint@8.80.0 eslint-plugin-react-hooks@7.1.1 typescript@6.0.3)
 
 case ${1:-} in
   tsc) program=/usr/bin/tsc ;;

@@ -21,7 +21,9 @@ export function useQuery<T>(key: unknown, load: (signal: AbortSignal) => Promise
   const id = JSON.stringify(key);
   const [state, setState] = useState<Query<T> & { id?: string }>({});
   const latestLoad = useRef(load);
-  latestLoad.current = load;
+  useEffect(() => {
+    latestLoad.current = load;
+  });
 
   useEffect(() => {
     let controller = new AbortController();

@@ -1,4 +1,4 @@
-import { FormEvent, useEffect, useState } from "react";
+import { FormEvent, useState } from "react";
 import { Topic } from "../../api/topics";
 import { Button, IconButton } from "../../components/Button";
 import { DialogButton } from "../../components/DialogButton";
@@ -160,7 +160,11 @@ function TimeInput(props: { label: string; value: string; applied: string; onCha
 /** Text that the user edits. It follows `applied` when that changes. */
 function useDraft(applied: string): [string, (draft: string) => void] {
   const [draft, setDraft] = useState(applied);
-  useEffect(() => setDraft(applied), [applied]);
+  const [followed, setFollowed] = useState(applied);
+  if (followed !== applied) {
+    setFollowed(applied);
+    setDraft(applied);
+  }
   return [draft, setDraft];
 }
 
