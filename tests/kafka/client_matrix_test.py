@@ -116,7 +116,7 @@ class KafkaPython2Test(PythonScenes, EngineScene):
 
 
 class KafkaPythonWithApiVersionTest(PythonScenes, EngineScene):
-    PACKAGE, MODULE, OPTIONS = "kafka-python==3.0.12", "kafka", ("3.6",)
+    PACKAGE, MODULE, OPTIONS = "kafka-python==3.0.13", "kafka", ("3.6",)
 
 
 class ConfluentKafkaTest(PythonScenes, EngineScene):
@@ -134,7 +134,7 @@ class FaustTest(EngineScene):
         request = produce_pb2.ProduceRequest(topic={"name": changelog}, items=[{"partition": 0, "batch": batch}])
         self.assert_written(self.client.produce.Produce(request, timeout=TIMEOUT_S).results[0])
         wait_until("tombstones have expired", lambda: 2 not in [offset for offset, _ in self.client.read(changelog)[0]], 4 * PATIENCE_S)
-        command = [*python_with(self.folder, "faust-streaming==0.15.3", "aiokafka==0.12.0"), HERE / "drivers/faust_table.py",
+        command = [*python_with(self.folder, "faust-streaming==0.15.6", "aiokafka==0.12.0"), HERE / "drivers/faust_table.py",
                    self.client_config()["bootstrap.servers"], self.topic]
         process = self.enterContext(spawn(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, cwd=self.folder))
         self.addCleanup(process.kill)

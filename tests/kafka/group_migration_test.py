@@ -12,7 +12,7 @@ class Scenarios:
         super().setUpClass()
         download_jars("broker", cls.folder / "libs")
         cls.java = ["java", *JVM_OPTIONS.split(), "-cp", cls.folder / "libs/*", HERE / "RollingRestart.java"]
-        cls.librdkafka = [*python_with(cls.folder / "python", "confluent-kafka==2.16.1"), HERE / "drivers/rolling_restart.py"]
+        cls.librdkafka = [*python_with(cls.folder / "python", "confluent-kafka==2.16.2"), HERE / "drivers/rolling_restart.py"]
 
     def run_client(self, client, *arguments):
         self.start_process([*client, self.prepare_broker(), self.topic, *arguments]).wait_for_success()

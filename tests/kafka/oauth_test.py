@@ -36,7 +36,7 @@ class OAuthTest(SecuredGatewayScene):
 
     def confluent_kafka(self, name):
         """A later property replaces an earlier one."""
-        return [*python_with(self.folder / "python", "confluent-kafka==2.16.1"), DRIVERS / "driver.py", name,
+        return [*python_with(self.folder / "python", "confluent-kafka==2.16.2"), DRIVERS / "driver.py", name,
                 *manual_block("security.protocol="), f"bootstrap.servers={self.gateway.address}", f"ssl.ca.location={self.ca}",
                 f"sasl.oauthbearer.token.endpoint.url={self.endpoint}", f"sasl.oauthbearer.client.id={name}",
                 f"sasl.oauthbearer.client.secret={SECRET}"]

@@ -8,10 +8,11 @@
   <packaging>pom</packaging>
 
   <properties>
-    <kafka.version>4.3.1</kafka.version>
-    <debezium.version>3.7.1.Final</debezium.version>
+    <kafka.version>4.3.2</kafka.version> <!-- the broker, its tools and MirrorMaker -->
+    <kafka.engines.version>4.4.0</kafka.engines.version> <!-- Connect and Streams -->
+    <debezium.version>3.8.0.Final</debezium.version>
     <flink.version>2.2.1</flink.version>
-    <log4j.version>2.25.4</log4j.version>
+    <log4j.version>2.26.1</log4j.version>
   </properties>
 
   <profiles>
@@ -21,12 +22,12 @@
         <dependency>
           <groupId>org.apache.kafka</groupId>
           <artifactId>connect-runtime</artifactId>
-          <version>${kafka.version}</version>
+          <version>${kafka.engines.version}</version>
         </dependency>
         <dependency>
           <groupId>org.apache.kafka</groupId>
           <artifactId>connect-file</artifactId>
-          <version>${kafka.version}</version>
+          <version>4.3.1</version>
         </dependency>
         <dependency>
           <groupId>org.apache.logging.log4j</groupId>
@@ -113,7 +114,7 @@
         <dependency>
           <groupId>org.apache.kafka</groupId>
           <artifactId>kafka-streams</artifactId>
-          <version>${kafka.version}</version>
+          <version>${kafka.engines.version}</version>
         </dependency>
         <dependency>
           <groupId>org.apache.logging.log4j</groupId>
@@ -173,7 +174,7 @@
     <plugins>
       <plugin>
         <artifactId>maven-dependency-plugin</artifactId>
-        <version>3.8.1</version>
+        <version>3.11.0</version>
       </plugin>
     </plugins>
   </build>

@@ -30,7 +30,7 @@ def install(folder):
     download_jars("broker", folder / "libs")
     subprocess.run(["go", "build", "-buildvcs=false", "-o", folder / "consumer"], cwd=DRIVERS, check=True)
     return {"java": ["java", *JVM_OPTIONS.split(), "-Dlog4j2.level=OFF", "-cp", f"{folder}/libs/*", DRIVERS / "Consumer.java"],
-            "librdkafka": [*python_with(folder / "python", "confluent-kafka==2.16.1"), DRIVERS / "consumer.py"],
+            "librdkafka": [*python_with(folder / "python", "confluent-kafka==2.16.2"), DRIVERS / "consumer.py"],
             "Debian's librdkafka": [sys.executable, DRIVERS / "consumer.py"],
             "franz-go": [folder / "consumer", "franz-go"], "sarama": [folder / "consumer", "sarama"]}
 

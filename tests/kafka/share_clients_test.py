@@ -31,7 +31,7 @@ class ShareClientsTest(EngineScene):
         subprocess.run(["go", "build", "-buildvcs=false", "-o", cls.folder / "worker"], cwd=DRIVERS, check=True)
         cls.java = ["java", *JVM_OPTIONS.split(), "-Dlog4j2.level=OFF", "-cp", f"{cls.folder}/libs/*"]
         cls.workers = {"java": [*cls.java, DRIVERS / "Worker.java"], "franz-go": [cls.folder / "worker"],
-                       "confluent-kafka": [*python_with(cls.folder / "python", "confluent-kafka==2.16.1"), DRIVERS / "worker.py"]}
+                       "confluent-kafka": [*python_with(cls.folder / "python", "confluent-kafka==2.16.2"), DRIVERS / "worker.py"]}
 
     def start_group(self, name, **configs):
         self.client.create_topic(name, PARTITIONS)

@@ -16,7 +16,7 @@ from nodes import spawn, wait_until
 from ports import free_ports
 
 HERE = pathlib.Path(__file__).resolve().parent
-PACKAGE = "oidc-provider@9.13.3"
+PACKAGE = "oidc-provider@9.16.1"
 SKIPPED = 77
 
 
