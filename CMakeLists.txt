@@ -58,6 +58,9 @@ target_compile_options(
             -pthread) # some packages ask for it; precompiled headers want it everywhere or nowhere
 # Checks operator[] and friends of the standard library: cheap, and an out-of-range read must never become an answer.
 target_compile_definitions(flotilla_options INTERFACE _GLIBCXX_ASSERTIONS)
+# A timeout must not depend on the wall clock. A libstdc++ that was configured on a glibc before 2.30 would convert each wait on a
+# condition variable to it, so that setting the clock back stops the Raft ticks. Our glibc has pthread_cond_clockwait.
+target_compile_definitions(flotilla_options INTERFACE _GLIBCXX_USE_PTHREAD_COND_CLOCKWAIT=1)
 # The std::stable_sort of libstdc++ 12 calls a function that libstdc++ deprecates, and clang reports that at each use of ours.
 target_compile_options(flotilla_options INTERFACE $<$<CXX_COMPILER_ID:Clang>:-U__DEPRECATED>)
 
