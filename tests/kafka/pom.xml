@@ -8,8 +8,8 @@
   <packaging>pom</packaging>
 
   <properties>
-    <kafka.version>4.3.2</kafka.version> <!-- the broker, its tools and MirrorMaker -->
-    <kafka.engines.version>4.4.0</kafka.engines.version> <!-- Connect and Streams -->
+    <kafka.version>4.3.2</kafka.version>
+    <streams.version>4.4.0</streams.version>
     <debezium.version>3.8.0.Final</debezium.version>
     <flink.version>2.2.1</flink.version>
     <log4j.version>2.26.1</log4j.version>
@@ -22,7 +22,7 @@
         <dependency>
           <groupId>org.apache.kafka</groupId>
           <artifactId>connect-runtime</artifactId>
-          <version>${kafka.engines.version}</version>
+          <version>${kafka.version}</version>
         </dependency>
         <dependency>
           <groupId>org.apache.kafka</groupId>
@@ -114,7 +114,7 @@
         <dependency>
           <groupId>org.apache.kafka</groupId>
           <artifactId>kafka-streams</artifactId>
-          <version>${kafka.engines.version}</version>
+          <version>${streams.version}</version>
         </dependency>
         <dependency>
           <groupId>org.apache.logging.log4j</groupId>
