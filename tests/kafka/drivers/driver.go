@@ -4,6 +4,7 @@ package main
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"log"
 	"os"
@@ -19,7 +20,7 @@ func main() {
 	reader := kafka.NewReader(kafka.ReaderConfig{Brokers: brokers, Topic: topic, MaxWait: time.Second, MaxAttempts: 30})
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
 		if value, produces := strings.CutPrefix(lines.Text(), "produce "); produces {
-			check(writer.WriteMessages(context.Background(), kafka.Message{Value: []byte(value)}))
+			check(produce(writer, value))
 			fmt.Println("acknowledged")
 			continue
 		}
@@ -27,6 +28,18 @@ func main() {
 		check(err)
 		fmt.Println(message.Offset)
 	}
+}
+
+// produce retries on an unknown topic, which the writer reports at once from its cached metadata until the next refresh.
+func produce(writer *kafka.Writer, value string) (err error) {
+	for range writer.MaxAttempts {
+		err = writer.WriteMessages(context.Background(), kafka.Message{Value: []byte(value)})
+		if !errors.Is(err, kafka.UnknownTopicOrPartition) {
+			break
+		}
+		time.Sleep(500 * time.Millisecond)
+	}
+	return err
 }
 
 func check(err error) {
