@@ -81,7 +81,7 @@ class AvroGenerator:
         elif kind == "enum":
             self._complete.append(self._named("enum", symbols=rng.sample(SYMBOLS, rng.randint(1, 4))))
         elif kind == "fixed":
-            self._complete.append(self._named("fixed", size=rng.randint(0, 5)))
+            self._complete.append(self._named("fixed", size=rng.randint(1, 5)))  # fastavro refuses size 0
         else:
             return {"type": rng.choice(PRIMITIVES)}
         return self._complete[-1]

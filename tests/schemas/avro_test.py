@@ -108,6 +108,14 @@ class AvroTest(RegistryScene):
         self.assert_round_trips([(subject, frame(schema_id, payload), '"map"' not in schema, schema)
                                  for subject, schema_id, _, schema, payload in self.generate_records(AvroGenerator(self.rng))])
 
+    def test_a_fixed_of_size_zero_takes_no_bytes(self):
+        fields = [{"name": "empty", "type": {"type": "fixed", "name": "Empty", "size": 0}}, {"name": "next", "type": "int"}]
+        schema, subject = json.dumps({"type": "record", "name": "Outer", "fields": fields}), f"{self.topic}-value"
+        record = frame(self.register(subject, "AVRO", schema), b"\x0e")
+        [(java, _)] = self.ask_java([("decode", schema, "0e")])
+        self.assert_round_trips([(subject, record, True, schema)])
+        self.assertEqual([java, self.decoded_records()[0]["value"]], [{"empty": "", "next": 7}] * 2)
+
     def test_java_and_fastavro_read_what_we_encode(self):
         self.create_topic()
         records = list(self.generate_records(AvroGenerator(self.rng, unambiguous=True)))
