@@ -70,7 +70,7 @@ generate_headers() {
   ninja -t commands -s "${headers[@]}" | sh -e
 }
 
-# clang-tidy has a build tree of its own, in which nothing is compiled.
+# clang-tidy has a build tree of its own, in which nothing is compiled. It reads Debian's libstdc++, as the preset `package` does.
 run_clang_tidy() {
   local file sources=("$@")
   for file in "$@"; do
@@ -78,7 +78,7 @@ run_clang_tidy() {
   done
   if (($# == 0)); then mapfile -t sources < <(all_files '*.cc' '*.h' | grep -vxFf "$FIRST_RELEASE"); fi
   cmake -S . -B build/tidy -G Ninja -DCMAKE_CXX_COMPILER=clang++-22 -DCMAKE_BUILD_TYPE=RelWithDebInfo -DFLOTILLA_UNITY=ON \
-    -DCMAKE_DISABLE_PRECOMPILE_HEADERS=ON >/dev/null
+    -DCMAKE_DISABLE_PRECOMPILE_HEADERS=ON -DCMAKE_CXX_FLAGS=--no-default-config >/dev/null
   (cd build/tidy && generate_headers)
   /usr/bin/python3 tests/lint/tidy.py build/tidy "${sources[@]}"
 }
