@@ -198,7 +198,9 @@ function(flotilla_use_headers name set)
   elseif(set STREQUAL "light")
     flotilla_light(${name})
   endif()
-  target_precompile_headers(${name} REUSE_FROM flotilla_${set}_headers)
+  if(NOT CMAKE_DISABLE_PRECOMPILE_HEADERS)
+    target_precompile_headers(${name} REUSE_FROM flotilla_${set}_headers)
+  endif()
 endfunction()
 
 # A misspelt keyword would silently drop a source or a dependency: stop instead.
