@@ -31,25 +31,29 @@ readonly tree=$work/tree
 
 # add_from_machine FILE...: copies the files into the image, with the licences of their packages.
 add_from_machine() {
-  local file real owner patterns=()
+  local file real found
   for file in "$@"; do
-    install -D "$file" "$tree$file"
     real=$(realpath "$file")
-    patterns+=("*${real#/usr}") # dpkg knows some files of /usr/lib as files of /lib
-  done
-  for owner in $(dpkg-query -S "${patterns[@]}" | grep -v '^diversion' | cut -d: -f1 | sort -u); do
-    install -D -m 644 "/usr/share/doc/$owner/copyright" "$tree/usr/share/doc/$owner/copyright"
+    # dpkg knows some files of /usr/lib as files of /lib. ldconfig links a library's name to the newest version beside it: if that
+    # is not Debian's, take the one that is.
+    found=$(dpkg-query -S "*${real#/usr}" 2>/dev/null || dpkg-query -S "*${file#/usr}.*[0-9]") || fail "$file is not from a package"
+    found=$(grep -v -m 1 '^diversion' <<<"$found")
+    install -D "${found##*: }" "$tree$file"
+    install -D -m 644 {,"$tree"}"/usr/share/doc/${found%%:*}/copyright"
   done
   cp -r /usr/share/common-licenses "$tree/usr/share/"
 }
 
 make_tree() {
-  local loaded libraries tool tools=(/bin/sh /usr/bin/{cat,curl,jq,mkdir,sleep})
+  local loaded='' libraries program tool tools=(/bin/sh /usr/bin/{cat,curl,jq,mkdir,sleep})
   for tool in "${tools[@]}"; do [ -x "$tool" ] || fail "$tool is missing; install the packages curl and jq"; done
   dpkg-deb --extract "$package" "$tree"
-  loaded=$(LC_ALL=C ldd "$tree"/usr/bin/{flotillad,flotilla,flotilla-gateway} "${tools[@]}" 2>&1)
-  if grep 'not found' <<<"$loaded" >&2; then fail "this machine lacks the libraries above; run this where the package was made"; fi
-  mapfile -t libraries < <(sed -n 's|.*[[:space:]]\(/[^ ]*\) (0x.*|\1|p' <<<"$loaded" | sort -u)
+  # The image has no ld.so.cache, and this machine's may prefer libraries that are not Debian's.
+  for program in "$tree"/usr/bin/{flotillad,flotilla,flotilla-gateway} "${tools[@]}"; do
+    loaded+=$(ld.so --inhibit-cache --list "$program")$'\n' ||
+      fail "this machine lacks the library above; run this where the package was made"
+  done
+  mapfile -t libraries < <(sed -n 's|^[^/]*\(/[^ ]*\) .*|\1|p' <<<"$loaded" | sort -u)
   add_from_machine "${tools[@]}" "${libraries[@]}"
   # For S3 and for schemas.registry_url. The machine's own bundle is not used, because it may have private authorities.
   [ -d /usr/share/ca-certificates/mozilla ] || fail "install the package ca-certificates"

@@ -35,9 +35,7 @@ if [ -z "$build" ]; then
   step "build" configure package
   cmake --build --preset package --target flotillad flotilla flotilla_gateway
 fi
-# Where the package is installed there is only Debian's libstdc++, also if this machine has a newer one.
-built=$(LD_LIBRARY_PATH=/usr/lib/$(dpkg-architecture -qDEB_HOST_MULTIARCH) "$build/client/cli/flotilla" --version) ||
-  fail "the programs in $build are missing, or need a newer libstdc++ than Debian's; leave out --build-dir"
+built=$("$build/client/cli/flotilla" --version)
 [ "$built" = "flotilla $version" ] || fail "$build has $built, and the sources are $version; build again"
 cmake --build "$build" --target flotilla_shared_client
 
@@ -46,8 +44,12 @@ trap 'rm -rf "$copy"' EXIT
 mkdir "$copy/flotilla"
 cp -a --parents client/docs deploy proto LICENSE "$copy/flotilla"
 mv "$copy/flotilla/deploy/debian" "$copy/flotilla/debian"
-(cd "$copy/flotilla" && FLOTILLA_BUILD_DIR=$build dpkg-buildpackage --build=binary --no-sign --no-check-builddeps >"$copy/log" 2>&1) ||
-  { cat "$copy/log" >&2; fail "dpkg-buildpackage failed; what it said is above"; }
+(cd "$copy/flotilla" && FLOTILLA_BUILD_DIR=$build LC_ALL=C.UTF-8 dpkg-buildpackage --build=binary --no-sign --no-check-builddeps \
+  >"$copy/log" 2>&1) || { cat "$copy/log" >&2; fail "dpkg-buildpackage failed; what it said is above"; }
+# dpkg-shlibdeps only warns of this, and the programs would not start where the package is installed.
+if grep -E '@(GLIBCXX|CXXABI)_.* found in none of the libraries' "$copy/log" >&2; then
+  fail "the programs in $build need a newer libstdc++ than Debian's; leave out --build-dir"
+fi
 mkdir -p "$output"
 cp "$copy"/*.deb "$output/"
 ls -1 "$output"/flotilla-dev_"$version"-1_*.deb

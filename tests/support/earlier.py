@@ -3,13 +3,15 @@ import os
 import pathlib
 import subprocess
 import sys
+import sysconfig
 import tempfile
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 CACHE = ROOT / "build/earlier"
 SKIPPED = 77
 # Those commits know no other compiler, CMake or libstdc++.
-DEBIAN_TOOLS = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "CLANG_NO_DEFAULT_CONFIG": "1"}
+DEBIAN_TOOLS = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "CLANG_NO_DEFAULT_CONFIG": "1",
+                "LD_LIBRARY_PATH": f"/usr/lib/{sysconfig.get_config_var('MULTIARCH')}"}
 
 
 def commit_argument():
