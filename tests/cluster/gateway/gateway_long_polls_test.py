@@ -25,6 +25,11 @@ class PollSteps:
     def wanted(self):
         return [(self.topic, partition, offset) for partition, offset in enumerate(self.offsets)]
 
+    def wait_for_leaders(self):
+        """A node that has yet to open a new partition answers NOT_LEADER_OR_FOLLOWER, which ends a Fetch without records."""
+        wait_until("every partition has a leader",
+                   lambda: not any(fetched.error for fetched in raw_fetch(self.connection, self.wanted(), max_wait_ms=0)))
+
     def advance(self, response):
         """Returns the partitions that had records."""
         for partition, fetched in enumerate(response):
@@ -54,6 +59,7 @@ class LongPollTest(PollSteps, GatewayScene):
         super().setUp()
         self.connection = self.raw_connection()
         self.create()
+        self.wait_for_leaders()
 
     def total(self, series):
         """Of the series that match a regular expression, on all nodes."""
@@ -138,6 +144,7 @@ class LongPollTest(PollSteps, GatewayScene):
     def test_partitions_without_a_leader_delay_no_others(self):
         self.topic += ".single"
         self.create_topic(partitions=PARTITIONS, replication_factor=1)
+        self.wait_for_leaders()
         healthy = self.cluster.leader_of(self.topic, 0)
         self.addCleanup(self.cluster.heal)
         self.keep_polls()
@@ -157,6 +164,7 @@ class RevokedGrantTest(PollSteps, SecuredGatewayScene):
         self.do("user create alice")
         self.do(f"acl grant alice read topic:{self.topic}")
         self.connection = self.raw_connection(certificate="alice")
+        self.wait_for_leaders()
         self.keep_polls()
         self.do(f"acl revoke alice read topic:{self.topic}")
         self.cluster.wait_for_metadata()
