@@ -14,7 +14,7 @@ readonly PYTHON_PACKAGES=(python3-grpcio python3-protobuf)
 # nginx is left out: its package would start a server. The test behind nginx is skipped without it.
 # shellcheck disable=SC2034
 readonly TEST_PACKAGES=("${BUILD_PACKAGES[@]}" "${PYTHON_PACKAGES[@]}" libgtest-dev libgmock-dev libbenchmark-dev mold patch procps kcat
-  python3-confluent-kafka python3-jwt python3-cryptography curl chromium-driver python3-selenium)
+  python3-confluent-kafka python3-jwt python3-cryptography curl jq chromium-driver python3-selenium)
 # shellcheck disable=SC2034
 readonly LINT_PACKAGES=(git shellcheck flake8 mypy python3-typeshed clang-format-22
   node-typescript node-csstype node-prop-types)
