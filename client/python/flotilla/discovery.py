@@ -39,13 +39,27 @@ _INFO = cluster_pb2.GetServerInfoRequest()
 _NODE_IS_GONE = ("UNREACHABLE", "DEADLINE_EXCEEDED", "SHUTTING_DOWN")
 
 
+class _Unregistered:
+    """A channel on which stubs register no methods.
+
+    Another thread may close a channel at any time. Registering on it then crashes the process, while a call raises ValueError.
+    """
+
+    def __init__(self, channel: grpc.Channel) -> None:
+        self._channel = channel
+
+    def __getattr__(self, name: str) -> Callable[..., Any]:
+        method = getattr(self._channel, name)
+        return lambda *arguments, _registered_method=False, **options: method(*arguments, **options)
+
+
 class Connection:
     """The channels to one node, how many calls use them, and the node's health."""
 
     def __init__(self, address: str, open_channel: Callable[[], grpc.Channel]) -> None:
         self.address = address
-        self.channel = open_channel()  # closed when the node fails, which cancels its calls
-        self.spare = open_channel()  # for a probe that must not queue behind records, and calls that may not be repeated
+        self.channel: Any = _Unregistered(open_channel())  # closed when the node fails, which cancels its calls
+        self.spare: Any = _Unregistered(open_channel())  # for a probe that must not queue behind records, and calls that may not repeat
         self.calls = 0
         self.served_at = self.heard_at = 0.0  # the last response to a call; to a call or a probe
         self.isolated = self.failed = self.watched = False

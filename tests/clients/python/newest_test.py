@@ -23,6 +23,18 @@ with flotilla.connect(address) as client:
     gevent.joinall(waiting, raise_error=True)
 """
 
+ON_A_CLOSED_CONNECTION = """
+import sys, grpc
+from flotilla.discovery import Connection
+connection = Connection(sys.argv[1], lambda: grpc.insecure_channel(sys.argv[1]))
+connection.close()
+for channel in (connection.channel, connection.spare):
+    try:
+        connection.probe(channel, ())
+    except ValueError:
+        print("closed")
+"""
+
 
 class NewestTest(ClusterTest):
     NODES = 1
@@ -31,6 +43,11 @@ class NewestTest(ClusterTest):
         command = [drivers.installed("python") / "venv/bin/python", "-c", UNDER_GEVENT]
         with drivers.Driver(command, self.cluster.addresses(), self.create_topic(replication_factor=1)) as program:
             self.assertEqual(program.finish(), ["hello", "hello"])
+
+    def test_a_probe_of_a_connection_that_was_closed_meanwhile_does_not_crash(self):
+        command = [drivers.installed("python") / "venv/bin/python", "-c", ON_A_CLOSED_CONNECTION]
+        with drivers.Driver(command, self.cluster.addresses()) as program:
+            self.assertEqual(program.finish(), ["closed", "closed"])
 
 
 if __name__ == "__main__":
