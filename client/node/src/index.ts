@@ -3,6 +3,8 @@
 //   const client = connect("a:9650,b:9650");
 //   await client.producer("orders").send({ key: "42", value: "paid" });
 //   for await (const record of client.consume("orders", { group: "billing" })) await handle(record);
+// Since TypeScript 6, a program loads the types of Node.js only where they are named.
+/// <reference types="node" preserve="true" />
 import { Brokers, type ConnectOptions } from "./brokers";
 import { makeCalls } from "./calls";
 import { CompactedTopic } from "./compacted";
