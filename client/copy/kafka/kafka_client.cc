@@ -173,7 +173,7 @@ void KafkaClient::OnError(rd_kafka_t* /*handle*/, int code, const char* reason, 
   const bool all_down = code == RD_KAFKA_RESP_ERR__ALL_BROKERS_DOWN;
   std::string message = reason;
   if (code == RD_KAFKA_RESP_ERR__AUTHENTICATION && self.has_scram_defect_) {
-    message += std::string("; Kafka 3.8.1 and later reject SCRAM from librdkafka before 2.6.1 even with the right password, and this is ") +
+    message += std::string("; Kafka 4.0 and later reject SCRAM from librdkafka before 2.6.1 even with the right password, and this is ") +
                rd_kafka_version_str() + ": run the mirror on Debian 13, or use PLAIN over TLS or a client certificate";
   }
   if (!all_down || self.connection_error_.ok()) self.connection_error_ = KafkaError(static_cast<rd_kafka_resp_err_t>(code), message);
