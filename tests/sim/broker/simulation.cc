@@ -232,6 +232,8 @@ class Simulation {
     RunUntil(world_.now() + kQuietAfter);
     CheckQueues();
     RunUntil(world_.now() + kAgreedAfter, [this] { return IsWrittenDown(); });
+    // Slow disks may never be idle together. The wait then ends at any moment, also between a commit and its arrival at a follower.
+    if (!MetadataAgrees()) RunUntil(world_.now() + kAgreedAfter, [this] { return MetadataAgrees(); });
     LogIndex version;
     for (const auto& machine : world_.machines()) {
       if (machine->removed() || !machine->sound()) continue;
@@ -284,10 +286,16 @@ class Simulation {
   // The metadata is the same everywhere, and no write is queued or being synced. A broker creates and deletes replicas in a task that it
   // posts after applying the metadata, so its executor must be idle too.
   bool IsWrittenDown() {
+    const auto is_busy = [](const auto& machine) {
+      return !machine->removed() && machine->sound() && (machine->queued_work() != 0 || !machine->store().idle());
+    };
+    return std::ranges::none_of(world_.machines(), is_busy) && MetadataAgrees();
+  }
+
+  bool MetadataAgrees() {
     std::set<LogIndex> versions;
     for (const auto& machine : world_.machines()) {
       if (machine->removed() || !machine->sound()) continue;
-      if (machine->queued_work() != 0 || !machine->store().idle()) return false;
       const auto image = machine->broker().metadata();
       versions.insert(image == nullptr ? LogIndex{} : image->version);
     }
