@@ -175,8 +175,13 @@ void RaftCore::StartPreVote() {
 Term RaftCore::NextTerm() {
   const bool was_away = std::exchange(follower_.pre_votes, 0).value_or(kPreVotesOfIsolated) >= kPreVotesOfIsolated;
   // A new group has had no terms, and a sole replica has nobody to differ from.
-  const bool skips = was_away && options_.skipped_terms_max != 0 && term() != Term{0} && log_.configuration().Replicas().size() > 1;
-  return term() + 1 + (skips ? random_.Below(options_.skipped_terms_max + 1) : 0);
+  if (options_.skipped_terms_max == 0 || term() == Term{0} || log_.configuration().Replicas().size() == 1) return term() + 1;
+  const Term lowest = term() + 1 + (was_away ? random_.Below(options_.skipped_terms_max + 1) : 0);
+  // The voters own the terms in turn. One more turn is for candidates that are no voters.
+  const std::vector<ReplicaId>& voters = log_.configuration().voters;
+  const uint64_t turns = voters.size() + 1;
+  const auto own_turn = static_cast<uint64_t>(std::ranges::find(voters, options_.self) - voters.begin());
+  return lowest + (own_turn + turns - lowest.value() % turns) % turns;
 }
 
 void RaftCore::StartCampaign(bool transfer) {

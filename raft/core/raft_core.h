@@ -68,8 +68,9 @@ struct CoreOptions {
   uint32_t follower_reads_ticks = 60;
   // A write refused with DISK_FULL is tried again after so long.
   uint32_t disk_full_retry_ticks = 20;
-  // The first campaign after a restart or a long isolation skips a random number of terms, up to this many. Voters that were restored
-  // from snapshots would otherwise reuse terms that they have forgotten, and different entries would have the same index and term.
+  // A voter that was restored from a snapshot votes again in terms that it has forgotten, and different entries could get the same index
+  // and term. So a candidate skips the terms of the other voters, and after a restart or a long isolation a random number of terms, up
+  // to this many. 0: it skips none.
   uint32_t skipped_terms_max = 0;
   size_t append_bytes_max = limits::kAppendBytesMax;
   size_t append_entries_max = limits::kAppendEntriesMax;

@@ -44,7 +44,7 @@ TEST(HostStorageTest, CommitIndexesAreStoredInOneWriteAndOnlyWhenTheyHaveAdvance
   EXPECT_EQ(store.Load(kOther)->hard_state.commit, LogIndex{3});
 }
 
-TEST(HostStorageTest, OnlyTheFirstElectionAfterARestartOfAllReplicasSkipsTerms) {
+TEST(HostStorageTest, OnlyTheFirstElectionAfterARestartOfAllReplicasSkipsManyTerms) {
   HostOptions options;
   options.core.skipped_terms_max = 1'000'000;
   HostCluster cluster(3, options);
@@ -58,6 +58,38 @@ TEST(HostStorageTest, OnlyTheFirstElectionAfterARestartOfAllReplicasSkipsTerms) 
   cluster.Kill(leader);
   cluster.Ticks(100);
   EXPECT_LT(cluster.core(cluster.WaitForLeader()).term(), skipped_to + 10);
+}
+
+TEST(HostStorageTest, AVoterThatForgotItsVoteDoesNotHideADivergence) {
+  HostOptions options;
+  options.core.skipped_terms_max = 1'000'000;
+  HostCluster cluster(3, options);
+  cluster.CreateEverywhere();
+  cluster.WaitForLeader();
+  cluster.Ticks(10);
+  cluster.Isolate(1);
+  cluster.Ticks(2 * options.core.election_ticks);
+  const uint64_t intact = cluster.core(2).leads_surely() ? 2 : 3;
+  const uint64_t restored = 5 - intact;
+  const auto commit = [&](uint64_t node, const std::string& payload) {
+    const uint64_t token = cluster.Propose(node, payload);
+    cluster.Settle();
+    return cluster.ProposalReason(node, token);
+  };
+  ASSERT_EQ(commit(intact, "old history"), "OK");
+
+  cluster.Heal();
+  cluster.Isolate(intact);
+  ASSERT_TRUE(cluster.host(restored).DestroyGroup(kGroup, cluster.node(restored).answers).ok());
+  cluster.Settle();
+  cluster.node(restored).machines.erase(kGroup);
+  ASSERT_TRUE(cluster.Create(restored, kGroup, HostCluster::VotersOf({1, 2, 3})).ok());
+  cluster.Ticks(100);
+  ASSERT_EQ(commit(1, "new history"), "OK");
+
+  cluster.Heal();
+  cluster.Ticks(200);
+  EXPECT_TRUE(IsDivergence(cluster.core(1).fault()) || IsDivergence(cluster.core(intact).fault()));
 }
 
 TEST(HostStorageTest, ARestartedReplicaLetsTheMajorityOfAnOlderLeaderElectFirst) {

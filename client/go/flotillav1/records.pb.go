@@ -520,7 +520,7 @@ type RecordBatch struct {
 	// The offset of the first record. Written by the broker; ignored in requests.
 	BaseOffset int64 `protobuf:"varint,1,opt,name=base_offset,json=baseOffset,proto3" json:"base_offset,omitempty"`
 	// The term of the leader that appended the batch; never falls from one batch to the next. Written by the
-	// broker; ignored in requests. An unsafe recovery raises the term by about 2^20, and an election by 1.
+	// broker; ignored in requests. An unsafe recovery raises the term by about 2^20, and an election by far less.
 	LeaderEpoch int64 `protobuf:"varint,2,opt,name=leader_epoch,json=leaderEpoch,proto3" json:"leader_epoch,omitempty"`
 	// When the leader appended the batch, by its clock, milliseconds since 1970-01-01 UTC. Written by the
 	// broker; ignored in requests. Clocks of different leaders differ: it may fall from one batch to the next.

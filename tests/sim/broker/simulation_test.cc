@@ -95,6 +95,7 @@ constexpr uint64_t kSeedsThatFoundSomething[] = {
     46088209,   // a node created its replica only after the replication factor had been lowered
     46090174,   // a removed replica reported a term that never had a leader, and the other nodes ignored the real leader for good
     56147133,   // the only voter after a recovery had a program that was too old
+    78101387,   // slow disks were never idle together, and the end compared the metadata just after a commit
     78887672,   // a voter was decommissioned before the failure of another was detected, and the metadata lost its quorum
     96087772,   // a damaged node with an old version was never upgraded, so it never learned of its removal
     112516919,  // a group needed two minutes for its backlog, at three records a fetch
@@ -104,6 +105,7 @@ constexpr uint64_t kSeedsThatFoundSomething[] = {
     116147229,  // with a block for each batch, two footers were larger than the cache
     116087870,  // a slow disk needed over ten minutes for objects of one batch each
     118887559,  // a topic waited for five replicas on four nodes
+    128101095,  // a restored voter elected a second leader of one term, and the logs diverged unnoticed
 };
 
 class SeedTest : public testing::TestWithParam<uint64_t> {};
