@@ -11,6 +11,7 @@
 #include "client/cli/mirror_text.h"
 #include "client/cli/table.h"
 #include "client/cli/tier_place.h"
+#include "client/copy/clusters.h"
 #include "client/copy/flotilla/flotilla_calls.h"
 #include "client/copy/mirror/promote.h"
 #include "client/copy/mirror/status.h"
@@ -113,12 +114,15 @@ client::Result<std::vector<v1::PartitionDetails>> ListTieredPartitions(client::C
 int RunTierVerify(Session& session, const TierArguments& arguments) {
   copy::TierVerifyOptions options{.topics = arguments.topics, .limits = {.wait = session.timeout(), .wait_option = "--timeout"}};
   TierPlace place = arguments.place;
+  std::unique_ptr<copy::Source> cluster;
   if (arguments.with_cluster) {
     const client::Result<v1::GetServerInfoResponse> info = copy::ReadServerInfo(session.client());
     const auto partitions = info.ok() ? ListTieredPartitions(session.client()) : info.error();
     if (!partitions.ok()) return session.Fail(partitions.error());
     place.cluster_id = info->cluster_id();
     options.of_cluster = *partitions;
+    cluster = copy::NewFlotillaSource(session.client());
+    options.cluster = cluster.get();
   }
   std::vector<std::string> archived;
   const auto on_archived = [&archived](std::string text) { archived.push_back(std::move(text)); };

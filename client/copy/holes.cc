@@ -105,7 +105,7 @@ std::string DescribeHole(const v1::CopyHole& hole) {
   const bool has_range = hole.first_offset() < hole.end_offset();
   if (IsUnknownLoss(hole)) {
     return where.empty() ? "an unknown number of records is missing, as in an unfinished restore"
-                         : where + "its folder is missing in the object store";
+                         : where + "its folder is missing in the object store, or `flotilla tier verify` finds two histories in it";
   }
   switch (hole.kind()) {
     case v1::COPY_HOLE_KIND_TRIMMED:

@@ -38,7 +38,8 @@ struct SourceTopic {
   std::map<std::string, std::string> config = {};
   std::vector<std::string> inherited_config = {};  // the names of those that it inherits
   std::vector<v1::CopyHole> holes = {};            // if it is or was a copy
-  // Losses of unknown extent that may be temporary: the source is an unfinished restore, or lacks a partition's folder.
+  // Losses of unknown extent that may be temporary: the source is an unfinished restore, or a partition's folder is missing or
+  // has two histories.
   std::vector<v1::CopyHole> pending_holes = {};
   // Set by the caller. ListOffsets and ReadSince of a Flotilla cluster do not ask these partitions, and return zeros for them.
   std::set<int32_t> skipped_partitions = {};

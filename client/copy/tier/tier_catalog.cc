@@ -164,6 +164,10 @@ Error CatalogReader::AddTopic(const std::string& id, const ListedTopic& listed, 
     const Offset log_start = std::max({partition.deleted_before, known.log_start, stored ? stored->log_start : Offset{}});
     topic.partitions[number] = tier::AssembleLog(partition.objects, log_start);
     topic.partitions[number].folder = folder;
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto second, histories_.FindSecond(topic.partitions[number], choice_.term_max.has_value()));
+    if (!second) continue;
+    topic.losses.push_back("partition " + std::to_string(number) + ": " + *second);
+    topic.with_two_histories.insert(static_cast<int32_t>(number));
   }
   if (topic.description.name.empty()) {
     if (!unreadable.ok()) topic.losses.emplace_back(unreadable.message());

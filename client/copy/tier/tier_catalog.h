@@ -5,11 +5,13 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
 #include "client/copy/account.h"
 #include "client/copy/chunk.h"
+#include "client/copy/tier/histories.h"
 #include "storage/tier/partition_objects.h"
 #include "storage/tier/stored_log.h"
 
@@ -34,7 +36,8 @@ struct StoredTopic {
   int64_t last_append_ms = 0;
   std::vector<StoredLog> partitions;
   std::vector<v1::CopyHole> missing_folders = {};
-  std::vector<std::string> losses = {};  // that no range of offsets names
+  std::set<int32_t> with_two_histories = {};  // partitions
+  std::vector<std::string> losses = {};       // that no range of offsets names
 };
 
 struct TierCatalog {
@@ -62,7 +65,7 @@ struct ClusterChoice {
 class CatalogReader {
  public:
   // `store` outlives this.
-  CatalogReader(objects::Store& store, ClusterChoice choice) : store_(store), choice_(std::move(choice)) {}
+  CatalogReader(objects::Store& store, ClusterChoice choice) : store_(store), choice_(std::move(choice)), histories_(store) {}
 
   // NOT_FOUND: the store has no such cluster. INVALID_ARGUMENT: it has several. STORE_FAILED.
   Result<TierCatalog> Read();
@@ -92,6 +95,7 @@ class CatalogReader {
 
   objects::Store& store_;
   ClusterChoice choice_;
+  Histories histories_;
   std::map<std::string, Newest> newest_;  // by folder
   // By name, of this listing and of the previous one.
   std::map<std::string, tier::StoredDescription> descriptions_;

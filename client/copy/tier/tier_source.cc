@@ -79,6 +79,17 @@ Result<v1::CopyHoleKind> KindOfDamage(objects::Store& store, const StoredLog& lo
   return kind;
 }
 
+// A read replica must not copy a history that may be the abandoned one. It waits, as for a missing folder.
+void WithholdAmbiguousPartitions(TierCatalog& catalog) {
+  for (auto& [name, topic] : catalog.topics) {
+    for (const int32_t partition : topic.with_two_histories) {
+      StoredLog& log = topic.partitions[static_cast<size_t>(partition)];
+      log = {.folder = log.folder};
+      topic.missing_folders.push_back(UnknownLoss(partition));
+    }
+  }
+}
+
 }  // namespace
 
 class TierSource::StoreReader final : public Reader {
@@ -191,6 +202,7 @@ Result<std::shared_ptr<const TierCatalog>> TierSource::Catalog() {
   const MonotonicTime began = clock_.Now();
   if (began < list_at_) return latest();
   FLOTILLA_ASSIGN_OR_RETURN_ERROR(TierCatalog catalog, catalog_reader_.Read());
+  if (!for_restore_) WithholdAmbiguousPartitions(catalog);
   const Duration pause = std::max<Duration>(kStoreListingPauseMin, kStoreListingPauseFactor * (clock_.Now() - began));
   list_at_ = for_restore_ ? MonotonicTime::max() : began + pause;
   const std::scoped_lock lock(mutex_);

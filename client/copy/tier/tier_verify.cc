@@ -1,58 +1,16 @@
 #include "client/copy/tier/tier_verify.h"
 
 #include <algorithm>
-#include <array>
 #include <map>
 #include <set>
+#include <utility>
 
-#include "client/copy/backup/object_store.h"
 #include "client/copy/export/export.h"
 #include "client/copy/patterns.h"
+#include "client/copy/tier/histories.h"
 
 namespace flotilla::copy {
 namespace {
-
-// Of the entry that has `offset`.
-flotilla::Result<uint32_t> ChecksumAt(const tier::PartitionObjects& objects, const StoredObject& object, Offset offset) {
-  FLOTILLA_ASSIGN_OR_RETURN(const tier::Footer footer, objects.ReadFooter(object.id, object.size_bytes));
-  const auto block = tier::FirstEndingAfter(footer.blocks, offset);
-  FLOTILLA_ASSIGN_OR_RETURN(const std::vector<storage::Entry> entries, objects.ReadBlocks(object.id, {block, block + 1}));
-  return std::ranges::partition_point(entries, [offset](const auto& entry) { return entry.header.end_offset() <= offset; })
-      ->header.checksum;
-}
-
-// After a rollback or an unsafe recovery, a partition uploads other records at the same offsets. As in Raft, a log that has an object's
-// last batch has all its batches.
-Result<bool> IsOfReplacedHistory(objects::Store& store, const StoredLog& log, const StoredObject& object) {
-  if (object.id.end <= log.start) return false;
-  if (object.id.end > log.end) return true;
-  const Offset last{object.id.end.value() - 1};
-  const auto piece = std::ranges::find_if(log.pieces, [last](const LogPiece& one) { return one.first <= last && last < one.end; });
-  if (piece == log.pieces.end()) return true;
-  if (piece->object.id.term <= object.id.term) return false;
-  const tier::PartitionObjects objects(store, log.folder);
-  const std::array checksums = {ChecksumAt(objects, object, last), ChecksumAt(objects, piece->object, last)};
-  for (const flotilla::Result<uint32_t>& checksum : checksums) {
-    if (IsUnreadableObject(checksum.status())) return false;
-    if (!checksum.ok()) return ErrorOfStore(checksum.status());
-  }
-  return *checksums[0] != *checksums[1];
-}
-
-Error FindReplacedRecords(objects::Store& store, const std::string& partition, const StoredLog& log, Account& account) {
-  std::vector<StoredObject> hidden = log.unused;
-  for (const LogPiece& piece : log.pieces) {
-    if (piece.end < piece.object.id.end) hidden.push_back(piece.object);
-  }
-  for (const StoredObject& object : hidden) {
-    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const bool replaced, IsOfReplacedHistory(store, log, object));
-    if (!replaced) continue;
-    account.AddLoss(partition + ": a later history has replaced records of " + log.folder + tier::FileName(object.id) +
-                    "; save them with `flotilla export --from PLACE --max-epoch " + std::to_string(object.id.term.value()) +
-                    "`, and then delete the object");
-  }
-  return {};
-}
 
 void DeclareUploads(const TierCatalog& catalog, const TierVerifyOptions& options, Account& account) {
   std::map<std::string, std::string> names;  // by id
@@ -76,6 +34,30 @@ void DeclareUploads(const TierCatalog& catalog, const TierVerifyOptions& options
   }
 }
 
+Error NameAbandonedObjects(objects::Store& store, const StoredTopic& topic, const TierVerifyOptions& options, const Clock& clock,
+                           Account& account) {
+  for (const v1::PartitionDetails& details : options.of_cluster) {
+    const int32_t partition = details.partition().partition();
+    if (details.topic().topic_id() != topic.id || !details.leader_answered() || partition >= std::ssize(topic.partitions)) continue;
+    // With one history, the objects up to the cluster's newest one are its own.
+    const int64_t after = topic.with_two_histories.contains(partition) ? details.log_start_offset() : details.tier().uploaded_end_offset();
+    const ReadFrom from{.topic = {.name = details.topic().name(), .id = topic.id}, .partition = partition};
+    const std::string where = "topic " + from.topic.name + ", partition " + std::to_string(partition);
+    const auto paths =
+        Histories(store).FindAbandoned(topic.partitions[static_cast<size_t>(partition)], Offset{static_cast<uint64_t>(after)},
+                                       *options.cluster, from, clock, options.limits.wait);
+    if (!paths.ok()) return paths.error().Prefixed(where);
+    if (paths->empty()) continue;
+    std::string loss = where;
+    loss +=
+        ": the cluster has abandoned these objects; move them to another folder under the same paths, where `flotilla export --from` "
+        "reads them:";
+    for (const std::string& path : *paths) loss.append(" ").append(path);
+    account.AddLoss(std::move(loss));
+  }
+  return {};
+}
+
 }  // namespace
 
 Result<Account> VerifyTier(TierSource& source, objects::Store& store, const TierVerifyOptions& options, const Clock& clock,
@@ -87,11 +69,7 @@ Result<Account> VerifyTier(TierSource& source, objects::Store& store, const Tier
   const Result<int64_t> read = ExportRecords(source, topics, {.limits = options.limits}, nullptr, clock, observer, account);
   if (!read.ok()) return read.error();
   for (const SourceTopic& topic : topics) {
-    const std::vector<StoredLog>& logs = catalog->topics.at(topic.key.name).partitions;
-    for (size_t i = 0; i < logs.size(); ++i) {
-      const std::string partition = "topic " + topic.key.name + ", partition " + std::to_string(i);
-      if (Error error = FindReplacedRecords(store, partition, logs[i], account); !error.ok()) return error;
-    }
+    if (Error error = NameAbandonedObjects(store, catalog->topics.at(topic.key.name), options, clock, account); !error.ok()) return error;
   }
   return account;
 }

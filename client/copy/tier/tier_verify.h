@@ -14,6 +14,7 @@ struct TierVerifyOptions {
   std::vector<std::string> topics = {};  // patterns
   // What a running cluster has reported, before the store was listed. The store must have all that it has uploaded.
   std::vector<v1::PartitionDetails> of_cluster = {};
+  Source* cluster = nullptr;  // the same one, if there is one
   BackupLimits limits = {};
 };
 

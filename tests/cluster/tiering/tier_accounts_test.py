@@ -1,7 +1,5 @@
 """What reads the object store reports each offset that it cannot deliver, and sees changes that no record has followed."""
-import base64
 import json
-import re
 import shutil
 
 from backup_scene import commit, committed, contents
@@ -200,28 +198,6 @@ class ReadReplicaTest(AccountScene):
         promoted = run_cli("mirror", "promote", "--to", self.replica.addresses(), "--topics", self.topic, "--yes")
         self.assertIn("an unknown number of the newest records", promoted.stderr)
         self.assertIn("committed offsets were never copied", promoted.stderr)
-
-
-class RolledBackClusterTest(AccountScene):
-    def test_verify_names_the_records_that_a_later_history_hides_and_its_advice_exports_them(self):
-        self.create_tiered()
-        common, node, image = self.write_and_evict(20), self.nodes[0], self.folder / "image"
-        node.stop()
-        shutil.copytree(node.data_dir, image)
-        self.cluster.heal()
-        hidden = self.write(some_values(20, seed=2))
-        wait_until_evicted(self.client, self.topic)
-        node.stop()
-        shutil.rmtree(node.data_dir)
-        shutil.copytree(image, node.data_dir)
-        self.cluster.heal()
-        while details_of(self.client, self.topic)[0].partition.leader_epoch <= max(int(path.name.split("-")[2]) for path in self.objects()):
-            node.stop()
-            self.cluster.heal()
-        self.write_and_evict(40)
-        advice = re.search(r"--max-epoch \d+", self.on_store(None, "verify", code=1))[0]
-        exported = json_lines(self.run_on(None, "export", "--from", self.place, "--base64", *advice.split()))
-        self.assertEqual([base64.b64decode(one["value"]["base64"]) for one in exported], common + hidden)
 
 
 class LostClusterTest(RegistryCalls, AccountScene):

@@ -1,0 +1,94 @@
+"""A cluster that is restored from a volume snapshot leaves an abandoned history in its object store."""
+import base64
+import os
+import re
+import shutil
+
+from nodes import Cluster
+from scene import main
+from schema_scene import json_lines
+from tier_scene import TierScene, details_of, some_values, wait_until_evicted
+
+
+class RolledBackClusterTest(TierScene):
+    NODES = 1  # so that each start raises the leader epoch by one
+
+    def restart(self, times):
+        for _ in range(times):
+            self.nodes[0].stop()
+            self.cluster.heal()
+
+    def upload(self, count, seed):
+        values = self.write(some_values(count, seed=seed))
+        wait_until_evicted(self.client, self.topic)
+        return values
+
+    def roll_back(self, abandoned_count, restarts=0):
+        self.create_tiered()
+        self.common, node, image = self.upload(20, seed=1), self.nodes[0], self.folder / f"{self.topic}-image"
+        kept = set(self.objects())
+        node.stop()
+        shutil.copytree(node.data_dir, image)
+        self.cluster.heal()
+        self.restart(restarts)
+        self.abandoned = self.upload(abandoned_count, seed=2)
+        self.abandoned_epoch = details_of(self.client, self.topic)[0].partition.leader_epoch
+        self.abandoned_objects = set(self.objects()) - kept
+        node.stop()
+        shutil.rmtree(node.data_dir)
+        shutil.copytree(image, node.data_dir)
+        self.cluster.heal()
+
+    def verify(self, *options, code):
+        return self.run_on(self.cluster, "tier", "verify", self.place, "--topics", self.topic, *options, code=code)
+
+    def export(self, place, *options, code=0):
+        said = self.run_on(None, "export", self.topic, "--from", place, "--base64", *options, code=code)
+        records = json_lines("\n".join(line for line in said.splitlines() if line.startswith("{")))
+        return [base64.b64decode(one["value"]["base64"]) for one in records]
+
+    def assert_the_advice_separates_the_histories(self, live):
+        advice = re.search(r"has abandoned these objects.*", self.verify("--cluster", code=1))[0]
+        named = re.findall(r"\S+\.log", advice)
+        self.assertEqual({self.place / path for path in named}, self.abandoned_objects)
+        saved = self.folder / f"{self.topic}-saved"
+        for path in named:
+            os.renames(self.place / path, saved / path)
+        self.assertEqual(self.export(saved, code=8), self.abandoned)
+        self.assertEqual(self.export(self.place), self.common + live)
+        self.verify("--cluster", code=0)
+
+    def test_before_the_first_upload(self):
+        self.roll_back(20)
+        self.assert_the_advice_separates_the_histories([])
+
+    def test_the_abandoned_history_has_the_earlier_epoch(self):
+        self.roll_back(20)
+        self.restart(2)
+        live = self.upload(40, seed=3)
+        self.assertIn(f"--max-epoch {self.abandoned_epoch} ", self.verify(code=1))
+        self.assertEqual(self.export(self.place, "--max-epoch", self.abandoned_epoch), self.common + self.abandoned)
+        self.assert_the_advice_separates_the_histories(live)
+
+    def test_both_histories_have_the_same_epoch(self):
+        self.roll_back(60)
+        live = self.upload(30, seed=3)
+        self.assertEqual(details_of(self.client, self.topic)[0].partition.leader_epoch, self.abandoned_epoch)
+        self.export(self.place, "--max-epoch", self.abandoned_epoch, code=8)
+        self.assert_the_advice_separates_the_histories(live)
+
+    def test_no_reader_vouches_for_a_longer_abandoned_history_with_the_later_epoch(self):
+        self.roll_back(120, restarts=2)
+        live = self.upload(30, seed=3)
+        self.export(self.place, code=8)
+        restored, replica = self.enterContext(Cluster(1)), self.enterContext(Cluster(1))
+        self.assertIn("two histories", self.run_on(restored, "tier", "restore", self.place, "--topics", self.topic, code=8))
+        mirror = ("mirror", "run", "--from", self.place, "--to", replica.addresses(), "--topics", self.topic, "--until-end")
+        self.assertIn("two histories", self.run_on(None, *mirror, code=9))
+        self.assert_the_advice_separates_the_histories(live)
+        self.run_on(None, *mirror)
+        self.assertEqual(replica.nodes[0].client.values(self.topic), self.common + live)
+
+
+if __name__ == "__main__":
+    main()
