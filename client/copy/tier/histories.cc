@@ -15,13 +15,25 @@ constexpr Duration kComparisonPollTimeout = std::chrono::milliseconds(100);
 
 std::string PathOfObject(const StoredLog& log, const StoredObject& object) { return log.folder + tier::FileName(object.id); }
 
-// Of the entry that has `offset`.
-flotilla::Result<uint32_t> ChecksumAt(const tier::PartitionObjects& objects, const StoredObject& object, Offset offset) {
+// Equal for two objects that have the same records at the offsets `shared`.
+struct Fingerprint {
+  uint32_t last_checksum = 0;
+  // A transaction that was open at a snapshot has the same records in both histories, and perhaps another outcome.
+  std::vector<std::pair<Offset, Offset>> aborted = {};
+  bool operator==(const Fingerprint&) const = default;
+};
+
+flotilla::Result<Fingerprint> ReadFingerprint(const tier::PartitionObjects& objects, const StoredObject& object, tier::OffsetRange shared) {
   FLOTILLA_ASSIGN_OR_RETURN(const tier::Footer footer, objects.ReadFooter(object.id, object.size_bytes));
-  const auto block = tier::FirstEndingAfter(footer.blocks, offset);
+  const auto block = tier::FirstEndingAfter(footer.blocks, shared.end - 1);
   FLOTILLA_ASSIGN_OR_RETURN(const std::vector<storage::Entry> entries, objects.ReadBlocks(object.id, {block, block + 1}));
-  return std::ranges::partition_point(entries, [offset](const auto& entry) { return entry.header.end_offset() <= offset; })
-      ->header.checksum;
+  const auto last = std::ranges::partition_point(entries, [shared](const auto& entry) { return entry.header.end_offset() < shared.end; });
+  Fingerprint fingerprint{.last_checksum = last->header.checksum};
+  for (const auto& [first, end] : footer.aborted) {
+    if (first < shared.end && shared.first < end)
+      fingerprint.aborted.emplace_back(std::max(first, shared.first), std::min(end, shared.end));
+  }
+  return fingerprint;
 }
 
 // Nothing: it has only aborted records and transaction markers.
@@ -58,14 +70,14 @@ bool HasOtherRecords(const Chunk& of_cluster, const StoredObject& object, const 
   return !of_cluster.batches.empty() && of_cluster.batches.front().base_offset < SignedOffset(object.id.end);
 }
 
+}  // namespace
+
 Result<PartitionOffsets> ReadOffsetsOf(Source& cluster, const ReadFrom& partition) {
   SourceTopic topic{.key = partition.topic, .partition_count = partition.partition + 1};
   for (int32_t other = 0; other < partition.partition; ++other) topic.skipped_partitions.insert(other);
   FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::vector<PartitionOffsets> offsets, cluster.ListOffsets(topic));
   return offsets.at(static_cast<size_t>(partition.partition));
 }
-
-}  // namespace
 
 Result<std::optional<std::string>> Histories::FindSecond(const StoredLog& log, bool epoch_is_chosen) {
   std::vector<StoredObject> hidden = log.unused;
@@ -96,12 +108,13 @@ Result<bool> Histories::Differs(const StoredLog& log, const StoredObject& hidden
   std::string pair = PathOfObject(log, hidden) + PathOfObject(log, piece.object);
   if (equal_.contains(pair)) return false;
   const tier::PartitionObjects objects(store_, log.folder);
-  const std::array checksums = {ChecksumAt(objects, hidden, last), ChecksumAt(objects, piece.object, last)};
-  for (const flotilla::Result<uint32_t>& checksum : checksums) {
-    if (IsUnreadableObject(checksum.status())) return false;
-    if (!checksum.ok()) return ErrorOfStore(checksum.status());
+  const tier::OffsetRange shared{.first = std::max(hidden.id.first, piece.object.id.first), .end = hidden.id.end};
+  const std::array fingerprints = {ReadFingerprint(objects, hidden, shared), ReadFingerprint(objects, piece.object, shared)};
+  for (const flotilla::Result<Fingerprint>& fingerprint : fingerprints) {
+    if (IsUnreadableObject(fingerprint.status())) return false;
+    if (!fingerprint.ok()) return ErrorOfStore(fingerprint.status());
   }
-  if (*checksums[0] != *checksums[1]) return true;
+  if (*fingerprints[0] != *fingerprints[1]) return true;
   equal_.insert(std::move(pair));
   return false;
 }

@@ -14,6 +14,9 @@
 
 namespace flotilla::copy {
 
+// Not older than the call.
+Result<PartitionOffsets> ReadOffsetsOf(Source& cluster, const ReadFrom& partition);
+
 class Histories {
  public:
   // `store` outlives this.

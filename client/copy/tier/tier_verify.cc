@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <map>
 #include <set>
-#include <utility>
 
 #include "client/copy/export/export.h"
 #include "client/copy/patterns.h"
@@ -34,28 +33,34 @@ void DeclareUploads(const TierCatalog& catalog, const TierVerifyOptions& options
   }
 }
 
-Error NameAbandonedObjects(objects::Store& store, const StoredTopic& topic, const TierVerifyOptions& options, const Clock& clock,
-                           Account& account) {
-  for (const v1::PartitionDetails& details : options.of_cluster) {
-    const int32_t partition = details.partition().partition();
-    if (details.topic().topic_id() != topic.id || !details.leader_answered() || partition >= std::ssize(topic.partitions)) continue;
-    // With one history, the objects up to the cluster's newest one are its own.
-    const int64_t after = topic.with_two_histories.contains(partition) ? details.log_start_offset() : details.tier().uploaded_end_offset();
-    const ReadFrom from{.topic = {.name = details.topic().name(), .id = topic.id}, .partition = partition};
-    const std::string where = "topic " + from.topic.name + ", partition " + std::to_string(partition);
-    const auto paths =
-        Histories(store).FindAbandoned(topic.partitions[static_cast<size_t>(partition)], Offset{static_cast<uint64_t>(after)},
-                                       *options.cluster, from, clock, options.limits.wait);
-    if (!paths.ok()) return paths.error().Prefixed(where);
-    if (paths->empty()) continue;
-    std::string loss = where;
-    loss +=
-        ": the cluster has abandoned these objects; move them to another folder under the same paths, where `flotilla export --from` "
-        "reads them:";
-    for (const std::string& path : *paths) loss.append(" ").append(path);
-    account.AddLoss(std::move(loss));
+// The losses that a rollback or an unsafe recovery has left in one partition's folder.
+Result<std::vector<std::string>> FindAbandonedHistory(objects::Store& store, const StoredTopic& topic, const v1::PartitionDetails& details,
+                                                      const TierVerifyOptions& options, const Clock& clock) {
+  const ReadFrom from{.topic = {.name = details.topic().name(), .id = topic.id}, .partition = details.partition().partition()};
+  const StoredLog& log = topic.partitions[static_cast<size_t>(from.partition)];
+  std::vector<std::string> losses;
+  if (const int64_t start = SignedOffset(log.start); start > details.log_start_offset()) {
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const PartitionOffsets now, ReadOffsetsOf(*options.cluster, from));  // retention may have just run
+    if (start > now.log_start_offset) {
+      losses.push_back("an abandoned history was trimmed at offset " + std::to_string(start) + ", and the cluster's log starts at " +
+                       std::to_string(now.log_start_offset) + "; the offsets between are deleted from the store, or hidden from its " +
+                       "readers, until the cluster trims them too");
+    }
   }
-  return {};
+  // With one history, the objects up to the cluster's newest one are its own.
+  const bool has_two = topic.with_two_histories.contains(from.partition);
+  const Offset after{static_cast<uint64_t>(has_two ? details.log_start_offset() : details.tier().uploaded_end_offset())};
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::vector<std::string> paths,
+                                  Histories(store).FindAbandoned(log, after, *options.cluster, from, clock, options.limits.wait));
+  if (!paths.empty()) {
+    losses.emplace_back(
+        "the cluster has abandoned these objects; move them to another folder under the same paths, where "
+        "`flotilla export --from` reads them:");
+    for (const std::string& path : paths) losses.back().append(" ").append(path);
+  } else if (has_two) {
+    losses.emplace_back("no object contradicts the cluster's committed records, so keep them all; read this partition from the cluster");
+  }
+  return losses;
 }
 
 }  // namespace
@@ -68,8 +73,16 @@ Result<Account> VerifyTier(TierSource& source, objects::Store& store, const Tier
   DeclareUploads(*catalog, options, account);
   const Result<int64_t> read = ExportRecords(source, topics, {.limits = options.limits}, nullptr, clock, observer, account);
   if (!read.ok()) return read.error();
-  for (const SourceTopic& topic : topics) {
-    if (Error error = NameAbandonedObjects(store, catalog->topics.at(topic.key.name), options, clock, account); !error.ok()) return error;
+  for (const SourceTopic& listed : topics) {
+    const StoredTopic& topic = catalog->topics.at(listed.key.name);
+    for (const v1::PartitionDetails& details : options.of_cluster) {
+      const int32_t partition = details.partition().partition();
+      if (details.topic().topic_id() != topic.id || !details.leader_answered() || partition >= std::ssize(topic.partitions)) continue;
+      const std::string where = "topic " + listed.key.name + ", partition " + std::to_string(partition);
+      const Result<std::vector<std::string>> losses = FindAbandonedHistory(store, topic, details, options, clock);
+      if (!losses.ok()) return losses.error().Prefixed(where);
+      for (const std::string& loss : *losses) account.AddLoss(std::string(where).append(": ").append(loss));
+    }
   }
   return account;
 }

@@ -1,10 +1,12 @@
 """A cluster that is restored from a volume snapshot leaves an abandoned history in its object store."""
 import base64
+import contextlib
 import os
 import re
 import shutil
 
-from nodes import Cluster
+from nodes import Cluster, wait_until
+from open_transactions import TransactionalProducer
 from scene import main
 from schema_scene import json_lines
 from tier_scene import TierScene, details_of, some_values, wait_until_evicted
@@ -23,21 +25,26 @@ class RolledBackClusterTest(TierScene):
         wait_until_evicted(self.client, self.topic)
         return values
 
-    def roll_back(self, abandoned_count, restarts=0):
-        self.create_tiered()
-        self.common, node, image = self.upload(20, seed=1), self.nodes[0], self.folder / f"{self.topic}-image"
-        kept = set(self.objects())
+    @contextlib.contextmanager
+    def abandoned_history(self):
+        node, image, kept = self.nodes[0], self.folder / f"{self.topic}-image", set(self.objects())
         node.stop()
         shutil.copytree(node.data_dir, image)
         self.cluster.heal()
-        self.restart(restarts)
-        self.abandoned = self.upload(abandoned_count, seed=2)
+        yield
         self.abandoned_epoch = details_of(self.client, self.topic)[0].partition.leader_epoch
         self.abandoned_objects = set(self.objects()) - kept
         node.stop()
         shutil.rmtree(node.data_dir)
         shutil.copytree(image, node.data_dir)
         self.cluster.heal()
+
+    def roll_back(self, abandoned_count, restarts=0):
+        self.create_tiered()
+        self.common = self.upload(20, seed=1)
+        with self.abandoned_history():
+            self.restart(restarts)
+            self.abandoned = self.upload(abandoned_count, seed=2)
 
     def verify(self, *options, code):
         return self.run_on(self.cluster, "tier", "verify", self.place, "--topics", self.topic, *options, code=code)
@@ -76,6 +83,40 @@ class RolledBackClusterTest(TierScene):
         self.assertEqual(details_of(self.client, self.topic)[0].partition.leader_epoch, self.abandoned_epoch)
         self.export(self.place, "--max-epoch", self.abandoned_epoch, code=8)
         self.assert_the_advice_separates_the_histories(live)
+
+    def test_the_histories_differ_only_in_the_outcome_of_a_transaction(self):
+        self.create_tiered(transactions="true")
+        self.common, live, self.abandoned = self.upload(20, seed=1), [b"decided twice"], []
+        producer = TransactionalProducer(self.client, self.topic)
+        producer.begin()
+        producer.write(self.topic, *live)
+
+        def end(commit):
+            producer.client = self.client
+            producer.end(commit)
+            wait_until_evicted(self.client, self.topic)
+
+        with self.abandoned_history():
+            end(commit=False)
+        end(commit=True)
+        self.export(self.place, code=8)
+        self.assert_the_advice_separates_the_histories(live)
+
+    def test_the_abandoned_history_was_trimmed(self):
+        def trim():
+            self.run_on(self.cluster, "topic", "trim", self.topic, "-p", 0, "--before", 40, "--yes")
+
+        self.create_tiered()
+        self.upload(20, seed=1)
+        with self.abandoned_history():
+            self.upload(20, seed=2)
+            trim()
+            wait_until("the objects are deleted", lambda: not self.objects())
+        live = self.upload(30, seed=3)
+        self.assertIn("trimmed at offset 40, and the cluster's log starts at 0", self.verify("--cluster", code=1))
+        trim()
+        self.verify("--cluster", code=0)
+        self.assertEqual(self.export(self.place), live[20:])
 
     def test_no_reader_vouches_for_a_longer_abandoned_history_with_the_later_epoch(self):
         self.roll_back(120, restarts=2)
