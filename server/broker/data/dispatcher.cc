@@ -283,7 +283,10 @@ void Dispatcher::OnFetched(uint64_t ticket, partition::FetchResult result) {
 void Dispatcher::OnForwardAnswer(NodeId from, ForwardAnswer answer) {
   const auto found = rows_.find(answer.id);
   if (found == rows_.end() || found->second.remote != from) return;
-  const Status status = AsOfLeader(from, answer.status);
+  // The leader may be replaying a deletion that was undone long ago. The next attempt goes by this node's metadata.
+  const Status status = RefusalOf(answer.status) == Refusal::kTopicNotFound
+                            ? Status(Reason::kNoLeader, "the partition's leader reports the topic as deleted; try again shortly")
+                            : AsOfLeader(from, answer.status);
   LearnFrom(found->second.group, status, {.node = answer.leader, .epoch = answer.leader_epoch}, from);
   const Term epoch = around_.leaders.Of(found->second.group).epoch;
   Answer(answer.id, {.status = status, .remote = from, .epoch = epoch, .result = std::move(answer.result)});
