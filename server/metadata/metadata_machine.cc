@@ -33,6 +33,11 @@ Status MetadataMachine::Restore(const storage::SnapshotMeta& meta, raft::Snapsho
   }
   Result<Shared<Image>> image = DecodeImage(chunks, supported_);
   if (!image.ok()) return image.status();
+  if ((*image)->version < image_->version) {
+    return Status(Reason::kReplicaFaulted, "the leader's snapshot has metadata version " + std::to_string((*image)->version.value()) +
+                                               ", and this node had " + std::to_string(image_->version.value()) +
+                                               ": a majority has lost data; a restart continues with the leader's metadata");
+  }
   applied_ = meta.anchor.last.index;
   bytes_since_snapshot_ = 0;
   Publish(*std::move(image));

@@ -108,6 +108,17 @@ TEST_F(MachineTest, ASnapshotRestoresAnotherMachine) {
   EXPECT_EQ(other.applied(), content->anchor);
 }
 
+TEST_F(MachineTest, ASnapshotOfAnEarlierVersionIsRefused) {
+  MetadataMachine behind(kSupportedFeatures);
+  behind.Apply(std::span(entries_).first(1), nullptr);
+  Apply(entries_);
+  const Result<raft::SnapshotContent> content = behind.Snapshot();
+  ASSERT_TRUE(content.ok());
+  ChunkReader reader(content->chunks);
+  EXPECT_EQ(machine_.Restore({}, reader).reason(), Reason::kReplicaFaulted);
+  EXPECT_EQ(machine_.image()->version, scene_.image().version);
+}
+
 // The batch that raises the level is still of the old one.
 TEST_F(MachineTest, ALevelThatItDoesNotKnowHaltsItWhereTheLevelRises) {
   constexpr uint32_t kNext = kSupportedFeatures.max + 1;
