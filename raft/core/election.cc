@@ -174,9 +174,10 @@ void RaftCore::StartPreVote() {
 
 Term RaftCore::NextTerm() {
   const bool was_away = std::exchange(follower_.pre_votes, 0).value_or(kPreVotesOfIsolated) >= kPreVotesOfIsolated;
-  // A new group has had no terms, and a sole replica has nobody to differ from.
-  if (options_.skipped_terms_max == 0 || term() == Term{0} || log_.configuration().Replicas().size() == 1) return term() + 1;
-  const Term lowest = term() + 1 + (was_away ? random_.Below(options_.skipped_terms_max + 1) : 0);
+  const bool is_first = claims_first_term_ && term() == Term{0};
+  // A sole replica has nobody to differ from.
+  if (options_.skipped_terms_max == 0 || is_first || log_.configuration().Replicas().size() == 1) return term() + 1;
+  const Term lowest = std::max(term(), Term{1}) + 1 + (was_away ? random_.Below(options_.skipped_terms_max + 1) : 0);
   // The voters own the terms in turn. One more turn is for candidates that are no voters.
   const std::vector<ReplicaId>& voters = log_.configuration().voters;
   const uint64_t turns = voters.size() + 1;

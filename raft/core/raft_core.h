@@ -231,6 +231,8 @@ class RaftCore {
   // Asks for votes now, as if the election timer had run out; a reluctant replica, too. Ignored by a leader and by one that may not
   // campaign.
   void Campaign();
+  // The caller knows that the group has had no terms, so this replica takes term 1. Others skip terms: they may have forgotten some.
+  void ClaimFirstTerm() { claims_first_term_ = true; }
   // A linearizable read: Output::reads answers with `id`, once. OVERLOADED, NO_LEADER: it was not taken.
   Status ReadIndex(uint64_t id);
   // The oldest task given out and not yet handed back was written (OK), refused (DISK_FULL), or failed (anything else; final).
@@ -442,6 +444,7 @@ class RaftCore {
   Shown shown_;  // what the last output showed
   Status fault_;
   bool superseded_ = false;
+  bool claims_first_term_ = false;
   CoreStatus counters_;  // only its counting fields
 };
 

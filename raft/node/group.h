@@ -64,6 +64,7 @@ class Group final : public Timer, public HeartbeatMember {
   Status ReadIndex(uint64_t token, ReadSink& sink);
   Status TransferLeadership(ReplicaId target);
   void Campaign();
+  void ClaimFirstTerm() { core_.ClaimFirstTerm(); }
   void StoreCommit();
   void SetPriority(uint32_t priority);
   void Unreachable(ReplicaId replica);

@@ -86,6 +86,7 @@ class RaftHost::Impl final : public HostPort, public GroupDirectory {
     StateMachine* machine = nullptr;
     GroupSink* sink = nullptr;
     bool campaign = false;
+    bool learned_late = false;
   };
   // A group that was closed with tasks on their way, or is being destroyed: its name is free when the last one is back.
   struct Leaving {
@@ -139,7 +140,8 @@ Status RaftHost::Impl::Create(const NewGroup& group, StateMachine& machine, Grou
   }
   storage::WriteTask task{.group = id, .token = node_.NextToken(), .create = group.identity};
   task.snapshot = storage::SnapshotMeta{.configuration = EncodeConfiguration(group.configuration)};
-  const Creating creating{.token = task.token, .machine = &machine, .sink = &sink, .campaign = group.campaign};
+  const Creating creating{
+      .token = task.token, .machine = &machine, .sink = &sink, .campaign = group.campaign, .learned_late = group.learned_late};
   FLOTILLA_RETURN_IF_ERROR(node_.store.Submit(std::move(task), node_.sink));
   creating_.emplace(id, creating);
   return {};
@@ -147,7 +149,10 @@ Status RaftHost::Impl::Create(const NewGroup& group, StateMachine& machine, Grou
 
 void RaftHost::Impl::OnCreated(GroupId id, const Creating& creating, const Status& status) {
   Status opened = status.ok() ? Open(id, *creating.machine, true) : status;
-  if (opened.ok() && creating.campaign) Find(id)->Campaign();
+  if (opened.ok() && creating.campaign) {
+    if (!creating.learned_late) Find(id)->ClaimFirstTerm();
+    Find(id)->Campaign();
+  }
   creating.sink->OnGroup(id, opened);
 }
 
@@ -425,6 +430,10 @@ void RaftHost::Receive(PeerMessage message) { impl_->Receive(std::move(message))
 void RaftHost::PeerUnreachable(NodeId node) { impl_->PeerUnreachable(node); }
 
 void RaftHost::StoreCommits() { impl_->StoreCommits(); }
+
+void RaftHost::StoreCommit(GroupId group) {
+  if (Group* found = impl_->Find(group); found != nullptr && found->core().commit_unstored()) found->StoreCommit();
+}
 
 Result<LogIndex> RaftHost::Propose(GroupId group, std::span<const Proposal> proposals, uint64_t token, ProposalSink& sink) {
   Group* found = impl_->Find(group);

@@ -86,6 +86,8 @@ struct NewGroup {
   Configuration configuration;
   // Asks for votes at once: the one appointed to lead first.
   bool campaign = false;
+  // The node has learned of the group while it caught up. It may have had this replica before, on a disk that was restored since.
+  bool learned_late = false;
 };
 
 struct GroupCounters {
@@ -147,6 +149,8 @@ class RaftHost final : public storage::WriteSink {
   // Submits the commit index of every group in which it has advanced. The tasks are queued together, and so share a synced write. Call
   // it regularly, and before the store closes.
   void StoreCommits();
+  // The same for one group, in the next turn.
+  void StoreCommit(GroupId group);
 
   // One answer for the whole span, by the last entry; refusals of RaftCore::Propose at once. The first entry's index.
   Result<LogIndex> Propose(GroupId group, std::span<const Proposal> proposals, uint64_t token, ProposalSink& sink);

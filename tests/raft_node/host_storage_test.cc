@@ -60,6 +60,25 @@ TEST(HostStorageTest, OnlyTheFirstElectionAfterARestartOfAllReplicasSkipsManyTer
   EXPECT_LT(cluster.core(cluster.WaitForLeader()).term(), skipped_to + 10);
 }
 
+TEST(HostStorageTest, OnlyAnAppointedReplicaThatHasSeenTheCreationTakesTermOne) {
+  HostOptions options;
+  options.core.skipped_terms_max = 1;
+  HostCluster cluster(3, options);
+  cluster.CreateEverywhere(kGroup, {}, /*appointed=*/0);
+  EXPECT_GT(cluster.core(cluster.WaitForLeader()).term(), Term{1});
+
+  constexpr GroupId kLate{8};
+  const Configuration voters = HostCluster::VotersOf({1, 2, 3});
+  for (const uint64_t node : {2, 3}) ASSERT_TRUE(cluster.Create(node, kLate, voters).ok());
+  TestNode& first = cluster.node(1);
+  const NewGroup late{
+      .group = kLate, .identity = {.self = voters.voters[0]}, .configuration = voters, .campaign = true, .learned_late = true};
+  ASSERT_TRUE(first.host->CreateGroup(late, *(first.machines[kLate] = std::make_unique<TestMachine>()), first.answers).ok());
+  cluster.Settle();
+  ASSERT_EQ(cluster.WaitForLeader(kLate), 1U);
+  EXPECT_GT(cluster.core(1, kLate).term(), Term{1});
+}
+
 TEST(HostStorageTest, AVoterThatForgotItsVoteDoesNotHideADivergence) {
   HostOptions options;
   options.core.skipped_terms_max = 1'000'000;

@@ -8,6 +8,7 @@
 
 #include "server/broker/limits.h"
 #include "server/broker/replicas/committed_entry.h"
+#include "server/metadata/partition_plan.h"
 #include "server/metadata/tiered_topics.h"
 #include "storage/base/text.h"
 
@@ -55,7 +56,8 @@ void LogComparisons::Compare(const internal::v1::CommittedEntry& entry, Done don
 void LogComparisons::CompareReplica(GroupId group, Done done) {
   const Result<storage::GroupState> state = store_.Load(group);
   if (!state.ok()) return member_.executor.Post([then = std::move(done), unreadable = state.status()] { then(unreadable); });
-  readers_.Post([this, group, commit = state->hard_state.commit, then = std::move(done)] {
+  const LogIndex commit = std::max(state->hard_state.commit, member_.replicas.AppliedIndex(group));
+  readers_.Post([this, group, commit, then = std::move(done)] {
     member_.executor.Post([this, then, read = ReadCommittedEntry(store_, group, commit)] {
       const std::optional<internal::v1::CommittedEntry> entry = read.ok() ? *read : std::nullopt;
       entry ? Compare(*entry, then) : then(read.status());
@@ -63,12 +65,26 @@ void LogComparisons::CompareReplica(GroupId group, Done done) {
   });
 }
 
+// The leader table keeps the highest term, which may be that of a replica that has moved away. So the current replicas are asked in turn.
+NodeId LogComparisons::GuessLeader(const Question& question) const {
+  const GroupId group{question.entry.group()};
+  const NodeId known = member_.leaders.Of(group).node;
+  const metadata::Partition* partition = member_.image().FindPartition(group);
+  if (partition == nullptr || (known != NodeId{} && question.attempts % 2 == 0)) return known;
+  std::vector<ReplicaId> replicas = partition->Existing();
+  std::erase_if(replicas, [this](ReplicaId replica) {
+    const metadata::Node* node = member_.image().FindNode(replica.node);
+    return node == nullptr || !node->alive;
+  });
+  return replicas.empty() ? known : replicas[question.attempts / 2 % replicas.size()].node;
+}
+
 void LogComparisons::AskLeaders() {
   const metadata::Image& image = member_.image();
   std::map<NodeId, std::vector<Question>> by_leader;
   for (Question& question : std::exchange(questions_, {})) {
     const GroupId group{question.entry.group()};
-    const NodeId leader = member_.leaders.Of(group).node;
+    const NodeId leader = GuessLeader(question);
     if (group != metadata::kMetadataGroup && !image.groups.Contains(group)) {
       const Status verdict =
           group < image.next_group ? NoLongerStored() : raft::Divergence("the cluster has no group " + std::to_string(group.value()));
@@ -111,6 +127,7 @@ void LogComparisons::OnAnswer(NodeId leader, std::vector<Question> asked, const 
 
 void LogComparisons::AskAgainLater(Question question) {
   question.ask_at = member_.time.In(kCompareAgainAfter);
+  ++question.attempts;
   questions_.push_back(std::move(question));
 }
 
@@ -194,19 +211,24 @@ void LogComparisons::Serve(PendingCall call, const internal::v1::CompareLogsRequ
 
 bool LogComparisons::TryToAnswer(const Request& request) {
   std::vector<std::optional<LogIndex>> commits;  // of the groups that this node leads
+  // Restored volumes bring back replicas that have moved away, and these may elect one of them. It must not vouch for the others.
+  std::set<GroupId> moved;
   for (const internal::v1::CommittedEntry& entry : request.message.entries()) {
     const GroupId group{entry.group()};
     const raft::RaftCore* core = member_.host.Find(group);
     const bool leads = core != nullptr && core->leads_surely();
     // A deposed leader lacks entries too.
     if (leads && core->commit() < LogIndex{entry.index()} && !member_.host.LedSince(group, request.beat)) return false;
+    if (leads && group != metadata::kMetadataGroup && metadata::IsGone(member_.image(), group, core->self())) moved.insert(group);
     commits.push_back(leads ? std::optional(core->commit()) : std::nullopt);
   }
-  readers_.Post([this, request, commits] {
+  readers_.Post([this, request, commits, moved] {
     internal::v1::CompareLogsResponse response;
     for (const std::optional<LogIndex>& commit : commits) {
       const internal::v1::CommittedEntry& entry = request.message.entries(response.matches_size());
-      response.add_matches(commit ? FindCommittedEntry(store_, *commit, entry) : internal::v1::LOG_MATCH_UNSPECIFIED);
+      const internal::v1::LogMatch match = commit ? FindCommittedEntry(store_, *commit, entry) : internal::v1::LOG_MATCH_UNSPECIFIED;
+      const bool withheld = moved.contains(GroupId{entry.group()}) && match != internal::v1::LOG_MATCH_DIVERGED;
+      response.add_matches(withheld ? internal::v1::LOG_MATCH_UNSPECIFIED : match);
     }
     member_.executor.Post([call = request.call, response] { call.RespondWith(response); });
   });

@@ -33,7 +33,7 @@ class LogComparisons final : public CallService, private ReadSink {
 
   // `first` is where the copy starts. In a tiered topic the cluster's records from there on are read too, because an object may be damaged.
   void Compare(const internal::v1::CommittedEntry& entry, Done done, std::optional<Offset> first = std::nullopt);
-  // Compares the stored replica, up to the commit index that it has stored now. Any other error: the replica cannot be read.
+  // Compares the stored replica, up to what it has applied by now, or its stored commit index. Any other error: the replica cannot be read.
   void CompareReplica(GroupId group, Done done);
   void Tick() override;
 
@@ -43,6 +43,7 @@ class LogComparisons final : public CallService, private ReadSink {
     Done done;
     std::optional<Offset> unread = {};
     raft::Tick ask_at = 0;
+    size_t attempts = 0;
   };
   // The leader's log starts after the entry, but compacted and tiered records keep their leader epochs. A binary search looks for a
   // record below the entry's end offset whose epoch is later than the entry's term.
@@ -61,6 +62,7 @@ class LogComparisons final : public CallService, private ReadSink {
     uint64_t beat = 0;
   };
 
+  NodeId GuessLeader(const Question& question) const;
   void AskLeaders();
   void OnAnswer(NodeId leader, std::vector<Question> asked, const Result<std::string>& answer);
   void AskAgainLater(Question question);

@@ -145,6 +145,7 @@ void Replicas::Begin(metadata::Shared<metadata::Image> image) {
 void Replicas::Confirm() {
   CHECK(begun());
   confirmed_ = true;
+  next_group_at_confirmation_ = image_->next_group;
   std::vector<GroupId> waiting;
   for (const auto& [group, retry] : retries_) waiting.push_back(group);
   for (const GroupId group : waiting) Look(group);
@@ -356,8 +357,13 @@ Status Replicas::Reconcile(GroupId group) {
 
 Status Replicas::Create(const metadata::CreateReplica& create) {
   const GroupId group = create.group.group;
+  // Otherwise a restored majority could truncate the entry that created the partition, and give this replica to another topic. A
+  // crash between the two writes leaves only an empty replica.
+  around_.host.StoreCommit(metadata::kMetadataGroup);
   Replica& replica = Make(group, create.group.identity.self, create.partition);
-  Status status = around_.host.CreateGroup(create.group, replica.partition->machine(), *this);
+  raft::NewGroup made = create.group;
+  made.learned_late = group < next_group_at_confirmation_;
+  Status status = around_.host.CreateGroup(made, replica.partition->machine(), *this);
   if (!status.ok()) replicas_.erase(group);
   return status;
 }
@@ -388,16 +394,30 @@ Status Replicas::CheckDispensable(GroupId group, ReplicaId here) {
   if (partition == nullptr || WasGivenUp(group) || IsRebuiltOnRequest(*partition, here)) return {};
   const raft::RaftCore* core = around_.host.Find(group);
   if (core != nullptr && raft::IsDivergence(core->fault())) return core->fault();
+  // A leader that a move has removed is no voter. This one is from before the move, and must not acknowledge records.
+  if (core != nullptr && core->role() == raft::Role::kLeader && core->configuration().IsVoter(here)) {
+    around_.host.FailGroup(group, Status(Reason::kReplicaFaulted,
+                                         "the replica has moved away, and came back with a restored volume; it is "
+                                         "kept until the partition's leader has confirmed its records"));
+  }
   const auto [found, first_time] = dispensable_.try_emplace(group, NotCompared());
-  if (first_time) around_.compare(group, [this, group, here](const Status& contained) { OnCompared(group, here, contained); });
+  const LogIndex compared = AppliedIndex(group);
+  if (first_time) around_.compare(group, [=, this](const Status& contained) { OnCompared(group, here, compared, contained); });
   return found->second;
 }
 
-void Replicas::OnCompared(GroupId group, ReplicaId here, const Status& contained) {
+LogIndex Replicas::AppliedIndex(GroupId group) {
+  const partition::Partition* partition = Find(group);
+  return partition == nullptr ? LogIndex{} : partition->status().applied;
+}
+
+void Replicas::OnCompared(GroupId group, ReplicaId here, LogIndex compared, const Status& contained) {
   const auto found = dispensable_.find(group);
   if (found == dispensable_.end() || Here(group) != here) return;
   // The move has shown that the others are whole, so only a proven divergence keeps the replica.
   found->second = raft::IsDivergence(contained) ? contained : Status();
+  // Replicas that have moved away and were restored from snapshots may form a majority, and commit more meanwhile.
+  if (found->second.ok() && AppliedIndex(group) > compared) dispensable_.erase(found);
   StopIfDiverged(group, here, contained);
   Look(group);
 }

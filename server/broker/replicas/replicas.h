@@ -73,6 +73,8 @@ class Replicas final : private raft::GroupSink, private partition::LeadershipLis
 
   bool begun() const { return image_ != nullptr; }
   bool confirmed() const { return confirmed_; }
+  // 0: the replica is not open.
+  LogIndex AppliedIndex(GroupId group);
   void Begin(metadata::Shared<metadata::Image> image);
   void Confirm();
   void Follow(metadata::Shared<metadata::Image> image);
@@ -139,7 +141,7 @@ class Replicas final : private raft::GroupSink, private partition::LeadershipLis
   Status Open(const metadata::OpenReplica& open, ReplicaId self);
   // The check that allows Destroy. OK: the records of the replica `here` are elsewhere, or a user has given them up.
   Status CheckDispensable(GroupId group, ReplicaId here);
-  void OnCompared(GroupId group, ReplicaId here, const Status& contained);
+  void OnCompared(GroupId group, ReplicaId here, LogIndex compared, const Status& contained);
   void StopIfDiverged(GroupId group, ReplicaId here, const Status& contained);
   Status Destroy(GroupId group);
   // Another life of the replica is wanted here, and this one is sound and votes: it is a copy that others may count on, and takes part
@@ -166,6 +168,7 @@ class Replicas final : private raft::GroupSink, private partition::LeadershipLis
   std::vector<ReplicaListener*> listeners_;
   metadata::Shared<metadata::Image> image_;
   bool confirmed_ = false;
+  GroupId next_group_at_confirmation_;
   partition::CompactionSlots cleaning_;  // outlives the partitions
   raft::TimerWheel timers_;              // of the open partitions
   std::unordered_map<GroupId, Replica> replicas_;

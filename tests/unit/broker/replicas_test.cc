@@ -249,6 +249,22 @@ TEST_F(ReplicasTest, NothingIsMadeBeforeTheImageIsConfirmed) {
   EXPECT_TRUE(Open());
 }
 
+TEST_F(ReplicasTest, TheMetadataCommitIndexIsStoredWithANewReplica) {
+  BeginAndConfirm();
+  raft::TestMachine machine;
+  raft::Answers answers;
+  const raft::NewGroup group{
+      .group = metadata::kMetadataGroup, .identity = {.self = On(1)}, .configuration = {.voters = {On(1)}}, .campaign = true};
+  ASSERT_TRUE(host_->CreateGroup(group, machine, answers).ok());
+  Settle();
+  const LogIndex commit = host_->Find(group.group)->commit();
+  EXPECT_LT(store_->Load(group.group)->hard_state.commit, commit);
+  Create(3);
+  Follow();
+  EXPECT_EQ(store_->Load(group.group)->hard_state.commit, commit);
+  Kill();
+}
+
 TEST_F(ReplicasTest, WhatIsOnTheDiskIsOpenedBeforeTheImageIsConfirmed) {
   BeginAndConfirm();
   Create(3);
@@ -281,6 +297,21 @@ TEST_F(ReplicasTest, AReplicaThatWasMovedAwayStaysUntilTheLeaderHasItsRecords) {
   Follow();
   Ticks(100);
   EXPECT_EQ(Stored(), "1.0");
+  leaders_answer_ = Status();
+  Settle();
+  EXPECT_EQ(Stored(), "none");
+}
+
+TEST_F(ReplicasTest, ARestoredReplicaThatHasMovedAwayStopsLeadingAndGoesOnceItIsConfirmed) {
+  BeginAndConfirm();
+  Create(1);
+  Follow();
+  ASSERT_TRUE(host_->Find(kPartition)->leads_surely());
+  leaders_answer_.reset();
+  Retarget({On(2, 1)});
+  SettleTarget();
+  Follow();
+  EXPECT_FALSE(host_->Find(kPartition)->leads_surely());
   leaders_answer_ = Status();
   Settle();
   EXPECT_EQ(Stored(), "none");
