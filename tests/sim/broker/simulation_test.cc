@@ -94,6 +94,7 @@ constexpr uint64_t kSeedsThatFoundSomething[] = {
     36087582,   // three of five clocks drifted by 18 to 29 percent, and retention deleted records early
     46088209,   // a node created its replica only after the replication factor had been lowered
     46090174,   // a removed replica reported a term that never had a leader, and the other nodes ignored the real leader for good
+    53394301,   // a leader that replayed a deletion told a subscriber that an undeleted topic is gone
     56147133,   // the only voter after a recovery had a program that was too old
     78101387,   // slow disks were never idle together, and the end compared the metadata just after a commit
     78887672,   // a voter was decommissioned before the failure of another was detected, and the metadata lost its quorum
@@ -105,6 +106,15 @@ constexpr uint64_t kSeedsThatFoundSomething[] = {
     116147229,  // with a block for each batch, two footers were larger than the cache
     116087870,  // a slow disk needed over ten minutes for objects of one batch each
     118887559,  // a topic waited for five replicas on four nodes
+    123394133,  // a restored majority reused a group id, and an intact node gave the old replica to another topic
+    123394213,  // the only survivor of the seeds had just been removed
+    123394288,  // a leader that lacked a committed entry never committed its own, which the checker did not allow for
+    123394674,  // the only survivor of the seeds did not know the other nodes yet
+    123396069,  // a restored majority sent a snapshot with an earlier metadata version, and the node crashed
+    123396494,  // restored replicas that had moved away elected a leader, acknowledged a record, and let each other be deleted
+    123398236,  // a leader's confirmation arrived after the leader had lost its volume
+    123401803,  // restored replicas that had moved away committed a record after their comparison had begun
+    123408730,  // two nodes that were restored from before a topic's creation used its first term again
     128101095,  // a restored voter elected a second leader of one term, and the logs diverged unnoticed
 };
 

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <iterator>
 
+#include "server/metadata/partition_plan.h"
+
 namespace flotilla::sim::broker {
 namespace {
 
@@ -39,7 +41,12 @@ void VolumeAuditor::Observe(Machine& machine) {
     if (commit > before) history[world_.now()] = commit;
     for (LogIndex index = std::max(before + 1, log.state.bounds.first_index()); index <= commit; ++index) {
       const uint32_t checksum = log.At(index).header.checksum;
-      diverged_ |= checksums_.try_emplace({group, index}, checksum).first->second != checksum;
+      diverged_ |= committed_.try_emplace({group, index}, checksum, core->term()).first->second.checksum != checksum;
+    }
+    // A later leader that lacks a committed entry stops the replicas that have it, and may never commit its own.
+    for (LogIndex index = std::max(commit + 1, log.state.bounds.first_index()); index <= log.state.bounds.last_index(); ++index) {
+      const auto first = committed_.find({group, index});
+      diverged_ |= first != committed_.end() && log.At(index).header.term > first->second.by_term;
     }
   }
 }
@@ -58,6 +65,7 @@ void VolumeAuditor::ForgetCommitsAfter(const Uuid& node, Time time) {
 void VolumeAuditor::Attach(Machine& machine, const Volume& volume, Time as_of) {
   Audit();
   machine.Attach(volume);
+  ExemptWhatMayBeConfirmed();
   // A snapshot is what a power cut would have left.
   if (as_of < world_.now()) ForgetCommitsAfter(volume.node.uuid, as_of - kCommitStoredWithin);
   protected_ = OnVolumes(true);
@@ -87,10 +95,29 @@ LogIndex VolumeAuditor::ProtectedIndex(const Uuid& node, const storage::GroupSta
   return later == history->second.begin() ? log.hard_state.commit : std::max(log.hard_state.commit, std::prev(later)->second);
 }
 
+void VolumeAuditor::ExemptWhatMayBeConfirmed() {
+  const auto& wires = world_.swarm().wires;
+  if (wires.straggler == 0) return;
+  for (const auto& machine : world_.machines()) {
+    const metadata::Shared<metadata::Image> image = machine->up() ? machine->broker().metadata() : nullptr;
+    for (const auto& [group, log] : machine->disk().Image()) {
+      if (image != nullptr && group != metadata::kMetadataGroup && metadata::IsGone(*image, group, log.state.identity.self)) {
+        may_be_confirmed_[{machine->uuid(), group, log.state.identity.self}] = {log.state.bounds.last_index(),
+                                                                                world_.now() + wires.straggler_max};
+      }
+    }
+  }
+}
+
 VolumeAuditor::Batches VolumeAuditor::OnVolumes(bool only_protected) const {
   Batches batches;
   const auto add = [&](const Uuid& node, const storage::DiskImage& logs, Time known_by) {
     for (const auto& [group, log] : logs) {
+      const auto exempt = may_be_confirmed_.find({node, group, log.state.identity.self});
+      if (only_protected && exempt != may_be_confirmed_.end() && world_.now() <= exempt->second.until &&
+          log.state.bounds.last_index() == exempt->second.last_index) {
+        continue;
+      }
       AddBatches(log, only_protected ? ProtectedIndex(node, log.state, known_by) : log.state.bounds.last_index(), &batches);
     }
   };

@@ -29,7 +29,7 @@ class VolumeAuditor {
   void Attach(Machine& machine, const Volume& volume, Time as_of);
   void AllowCluster(const std::string& cluster_id) { foreign_cluster_ = cluster_id; }
 
-  // Whether two replicas have committed different entries at one index. That takes a majority that has lost data.
+  // Whether a second leader has written another entry at a committed index. That takes a majority that has lost data.
   bool diverged() const { return diverged_; }
   // A protected record that no leader has. Empty: there is none.
   std::string MissingAtLeaders() const;
@@ -41,6 +41,14 @@ class VolumeAuditor {
     uint32_t checksum = 0;
     auto operator<=>(const Batch&) const = default;
   };
+  struct Committed {
+    uint32_t checksum = 0;
+    Term by_term;  // it was committed in this term or an earlier one
+  };
+  struct Exemption {
+    LogIndex last_index;  // it ends when the log grows
+    Time until = 0;
+  };
   using Batches = std::set<Batch>;
   using Replica = std::tuple<Uuid, GroupId, ReplicaId>;
 
@@ -49,16 +57,19 @@ class VolumeAuditor {
   void Observe(Machine& machine);
   void OnDown(Machine& machine);
   void ForgetCommitsAfter(const Uuid& node, Time time);
+  // The replicas that have moved away by now: their leader's confirmation may still be in flight.
+  void ExemptWhatMayBeConfirmed();
   // All batches on attached volumes, or only those that are protected there.
   Batches OnVolumes(bool only_protected) const;
   LogIndex ProtectedIndex(const Uuid& node, const storage::GroupState& log, Time known_by) const;
 
   World& world_;
   Batches protected_;
-  std::map<Replica, std::map<Time, LogIndex>> commits_;         // the commit index in memory, whenever it has advanced
-  std::map<std::pair<GroupId, LogIndex>, uint32_t> checksums_;  // of the entry that was committed first
+  std::map<Replica, std::map<Time, LogIndex>> commits_;          // the commit index in memory, whenever it has advanced
+  std::map<std::pair<GroupId, LogIndex>, Committed> committed_;  // the entry that was committed first
   std::string cluster_;
   std::string foreign_cluster_;
+  std::map<Replica, Exemption> may_be_confirmed_;
   bool diverged_ = false;
 };
 

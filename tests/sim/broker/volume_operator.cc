@@ -136,8 +136,19 @@ void VolumeOperator::PlanLostSeeds() {
   }
   for (Machine* seed : seeds) {
     Sleep(About(kOperatorPoll));
-    Do([this, seed] { InitCluster(*seed); });
+    Do([this, seed] {
+      if (HasSurvivor()) InitCluster(*seed);
+    });
   }
+}
+
+// The others may have been removed just before the seeds were lost, or have joined. Only Raft's messages count as a contact, and a node
+// sends none before the metadata with its own registration has reached it.
+bool VolumeOperator::HasSurvivor() const {
+  return std::any_of(world_.machines().begin() + world_.swarm().founders, world_.machines().end(), [](const auto& machine) {
+    const metadata::Shared<metadata::Image> image = machine->up() ? machine->broker().metadata() : nullptr;
+    return image != nullptr && image->FindNode(NodeId{machine->remembered().node_id()}) != nullptr;
+  });
 }
 
 void VolumeOperator::InitCluster(Machine& machine) {

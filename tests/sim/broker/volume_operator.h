@@ -39,6 +39,7 @@ class VolumeOperator final : public Client {
   void StartUp(const Machines& machines, Time mean_delay);
   void Continue(Time delay);
 
+  bool HasSurvivor() const;
   void InitCluster(Machine& machine);
   void Supervise();
   void RemoveLostNodes();
