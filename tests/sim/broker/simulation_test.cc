@@ -115,6 +115,7 @@ constexpr uint64_t kSeedsThatFoundSomething[] = {
     123398236,  // a leader's confirmation arrived after the leader had lost its volume
     123401803,  // restored replicas that had moved away committed a record after their comparison had begun
     123408730,  // two nodes that were restored from before a topic's creation used its first term again
+    123419504,  // an empty replica served another topic under its old label, by which the checker knew the records
     128101095,  // a restored voter elected a second leader of one term, and the logs diverged unnoticed
 };
 

@@ -12,6 +12,13 @@ constexpr Time kObserveEvery = 100 * kMillisecond;
 // A node stores its commit indexes within this time.
 constexpr Time kCommitStoredWithin = kSecond;
 
+// By the machine's own metadata. Nil: that has no such partition.
+Uuid TopicOfGroup(Machine& machine, GroupId group) {
+  const metadata::Shared<metadata::Image> image = machine.broker().metadata();
+  const metadata::PartitionKey* key = image == nullptr ? nullptr : image->groups.Find(group);
+  return key == nullptr ? Uuid() : key->topic;
+}
+
 }  // namespace
 
 void VolumeAuditor::Start() {
@@ -41,6 +48,7 @@ void VolumeAuditor::Observe(Machine& machine) {
     if (commit > before) history[world_.now()] = commit;
     for (LogIndex index = std::max(before + 1, log.state.bounds.first_index()); index <= commit; ++index) {
       const uint32_t checksum = log.At(index).header.checksum;
+      if (const Uuid topic = TopicOfGroup(machine, group); !topic.nil()) topics_.try_emplace(checksum, topic);
       diverged_ |= committed_.try_emplace({group, index}, checksum, core->term()).first->second.checksum != checksum;
     }
     // A later leader that lacks a committed entry stops the replicas that have it, and may never commit its own.
@@ -133,7 +141,12 @@ std::string VolumeAuditor::MissingAtLeaders() const {
   for (const auto& machine : world_.machines()) {
     for (const auto& [group, log] : machine->disk().Image()) {
       const raft::RaftCore* core = machine->up() ? machine->broker().Replica(group) : nullptr;
-      if (core != nullptr && core->leads_surely()) AddBatches(log, core->commit(), &served);
+      if (core == nullptr || !core->leads_surely()) continue;
+      Batches led;
+      AddBatches(log, core->commit(), &led);
+      std::ranges::copy_if(led, std::inserter(served, served.end()), [&, topic = TopicOfGroup(*machine, group)](const Batch& batch) {
+        return !topics_.contains(batch.checksum) || topics_.at(batch.checksum) == topic;
+      });
     }
   }
   for (const Batch& batch : protected_) {

@@ -31,15 +31,15 @@ class VolumeAuditor {
 
   // Whether a second leader has written another entry at a committed index. That takes a majority that has lost data.
   bool diverged() const { return diverged_; }
-  // A protected record that no leader has. Empty: there is none.
+  // A protected record that no leader has in its topic. Empty: there is none.
   std::string MissingAtLeaders() const;
 
  private:
   struct Batch {
-    std::string partition;
+    std::string partition;  // its replica's label, which is outdated if an empty replica's group id was reused
     Offset offset;
     uint32_t checksum = 0;
-    auto operator<=>(const Batch&) const = default;
+    bool operator<(const Batch& other) const { return std::tie(offset, checksum) < std::tie(other.offset, other.checksum); }
   };
   struct Committed {
     uint32_t checksum = 0;
@@ -67,6 +67,7 @@ class VolumeAuditor {
   Batches protected_;
   std::map<Replica, std::map<Time, LogIndex>> commits_;          // the commit index in memory, whenever it has advanced
   std::map<std::pair<GroupId, LogIndex>, Committed> committed_;  // the entry that was committed first
+  std::map<uint32_t, Uuid> topics_;                              // by an entry's checksum: the topic in which it was committed first
   std::string cluster_;
   std::string foreign_cluster_;
   std::map<Replica, Exemption> may_be_confirmed_;
