@@ -371,7 +371,10 @@ bool FetchPath::TakeKept(Row* row, uint64_t number, const std::vector<storage::E
       break;
     }
   }
-  if (result.batches.empty()) return false;
+  if (result.batches.empty()) {
+    for (const storage::Entry& entry : entries) row->skipped_bytes += entry.bytes();
+    return false;
+  }
   result.next_offset = row->offset;
   result.caught_up = result.next_offset == result.high_watermark && IsCurrent(*row);
   RememberPlace(row->offset, row->place);

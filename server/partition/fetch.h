@@ -154,7 +154,7 @@ class FetchPath final : public raft::ReadSink {
     uint64_t read_bytes = 0;
     uint64_t wake_bytes = 0;   // kParked: when the machine has applied so many, kDownloading, or kHeldBack
     raft::Tick wake_at = 0;    // kParked
-    size_t skipped_bytes = 0;  // of aborted batches
+    size_t skipped_bytes = 0;  // of aborted batches, and of the entries before a compacted record
     // Where keys are kept: the revision of the segments under which `place` was looked up, and the log's time when the call came.
     LogIndex revision = {};
     int64_t since_ms = 0;

@@ -230,6 +230,10 @@ void Dispatcher::Cancel(uint64_t ticket) {
   if (found == rows_.end()) return;
   const Row row = found->second;
   rows_.erase(found);
+  CancelAtReplica(ticket, row);
+}
+
+void Dispatcher::CancelAtReplica(uint64_t ticket, const Row& row) {
   if (row.append) return;
   if (row.remote.value() == 0) {
     partition::Partition* here = around_.replicas.Find(row.group);
@@ -328,7 +332,11 @@ void Dispatcher::Tick() {
     if (row.give_up <= around_.time.now() || LedElsewhere(row)) late.push_back(ticket);
   }
   std::sort(late.begin(), late.end());
-  for (const uint64_t ticket : late) Answer(ticket, {.status = Lost(rows_.at(ticket).append)});
+  for (const uint64_t ticket : late) {
+    const Row row = rows_.at(ticket);
+    Answer(ticket, {.status = Lost(row.append)});
+    CancelAtReplica(ticket, row);  // or the retries pile up at a slow leader
+  }
   if (transaction_coordinators_ != nullptr) ReportOpenTransactions();
 }
 

@@ -156,6 +156,7 @@ class Dispatcher final : public ReplicaListener,
   void StartThere(uint64_t ticket, Row* row, const Leader& leader, Attempt attempt);
   void Answer(uint64_t ticket, AttemptAnswer answer);
   void Flush();
+  void CancelAtReplica(uint64_t ticket, const Row& row);
   // Somebody else leads by now, and the one who was asked says nothing: it may be frozen.
   bool LedElsewhere(const Row& row) const;
   void LearnFrom(GroupId group, const Status& status, const Leader& hint, NodeId from);

@@ -268,6 +268,21 @@ TEST(ManyKeysTest, ACompactionWritesRowsAgainOnlyForOlderPrograms) {
   }
 }
 
+TEST(ManyKeysTest, ASmallFetchSkipsEarlierEntriesInLargeSteps) {
+  PartitionOptions options = CompactingOften();
+  options.compacted_entry_bytes = 200;
+  Scene scene(1, Compacting(options));
+  PutNumbered(scene, 500, std::string(100, 'v'));
+  scene.Compact();
+  const auto reads = [&scene] {
+    const FetchCounters counters = scene.cluster.partition(1).status().fetch;
+    return counters.from_memory + counters.from_store + counters.from_disk;
+  };
+  const uint64_t before = reads();
+  EXPECT_EQ(scene.Fetch(499, 0, /*max_bytes=*/1).next_offset, Offset{500});
+  EXPECT_LT(reads() - before, 5u);
+}
+
 TEST(ManyKeysTest, RowsOfPositionsAreDeletedWithTheirCompaction) {
   Scene scene(1);
   for (int round = 0; round < 3; ++round) {
