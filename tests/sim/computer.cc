@@ -8,6 +8,7 @@ namespace flotilla::sim {
 namespace {
 
 constexpr Time kTurn = 20 * kMicrosecond;        // how long work waits for the thread
+constexpr Time kRead = 10 * kTurn;               // how long a reader takes at most, on a healthy disk
 constexpr Time kGatherMax = 100 * kMicrosecond;  // how long a disk waits for more to write
 
 }  // namespace
@@ -59,7 +60,7 @@ void Computer::BeginLife() {
   process.store = std::move(*store);
   process.hooked = std::make_unique<HookedStore>(*process.store, static_cast<SubmitHook&>(*this));
   process.executor = std::make_unique<SimExecutor>(*this, kTurn, random_.Fork());
-  process.readers = std::make_unique<SimExecutor>(*this, 10 * kTurn * static_cast<Time>(disk_slowness_), random_.Fork());
+  process.readers = std::make_unique<SimExecutor>(*this, kRead * static_cast<Time>(disk_slowness_), random_.Fork());
 }
 
 void Computer::Kill(const char* why) {
@@ -78,6 +79,7 @@ void Computer::PowerCut(uint32_t survive_percent, const char* why) {
 
 void Computer::Calm() {
   disk_slowness_ = 1;
+  if (process_) process_->readers->set_delay(kRead);
   death_ = {.effects = 0};
   paused_until_ = std::min(paused_until_, events_.now());
 }

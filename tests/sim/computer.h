@@ -34,13 +34,14 @@ class SimExecutor final : public raft::Executor {
   SimExecutor(Computer& computer, Time delay, Random random) : computer_(computer), delay_(delay), random_(random) {}
   void Post(std::function<void()> work) override;
   size_t size() const { return work_.size(); }
+  void set_delay(Time delay) { delay_ = delay; }
 
  private:
   void Wake();
   void RunOne();
 
   Computer& computer_;
-  const Time delay_;
+  Time delay_;
   Random random_;
   std::deque<std::function<void()>> work_;
   bool scheduled_ = false;

@@ -88,6 +88,7 @@ constexpr uint64_t kSeedsThatFoundSomething[] = {
     6091068,    // the final check repeated a topic's creation after a deletion with an unknown outcome
     10000082,   // a delayed registration gave a removed node another id, and the node never learned of its removal
     22516777,   // a conditional write got a non-retriable error when the leader's disk failed
+    25471610,   // the readers of a node that had booted with a slow disk never healed, and fetches piled up there
     26088000,   // two nodes that are no seeds were initialized concurrently, and each created a cluster
     41236468,   // a node that is no seed persisted its init plan and crashed; a second init left it out
     41270822,   // a purged topic was assigned again below feature level 9, which the checker did not allow for
