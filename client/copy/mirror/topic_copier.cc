@@ -214,7 +214,9 @@ Error TopicCopier::CheckSource(const SourceTopic& source) {
   now.ends = HighWatermarks(*offsets);
   // A store lags its cluster, from which the copy may have been made.
   if (link_.from_store() && OffsetsBehind(now.ends, ends_) > 0) {
-    return MirrorRefusal("COPY_AHEAD", "the copy has records that the object store lacks; it continues when they are uploaded");
+    return MirrorRefusal("COPY_AHEAD", "the copy has records that the object store lacks; " +
+                                           (source.pending_holes.empty() ? "it continues when they are uploaded"
+                                                                         : DescribeHole(source.pending_holes.front())));
   }
   source_stable_ends_.clear();
   for (const PartitionOffsets& partition : *offsets) source_stable_ends_.push_back(partition.last_stable_offset);

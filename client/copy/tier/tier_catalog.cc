@@ -145,7 +145,6 @@ Error CatalogReader::AddTopic(const std::string& id, const ListedTopic& listed, 
     topic.description = description;
     return true;
   };
-  bool has_description = false;
   for (const auto& [number, partition] : listed) {
     const std::string folder = tier::PartitionFolder(catalog->cluster_id, id, number);
     const flotilla::Result<Newest> newest = ReadNewest(folder, partition.objects);
@@ -155,7 +154,12 @@ Error CatalogReader::AddTopic(const std::string& id, const ListedTopic& listed, 
     is_latest(known.topic, 0);
     topic.last_append_ms = std::max(topic.last_append_ms, known.last_append_ms);
     FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto stored, ReadDescription(partition.description, &topic));
-    has_description |= stored.has_value();
+    if (stored) {
+      topic.description_files[static_cast<int32_t>(number)] = {.path = partition.description.name,
+                                                               .topic_name = stored->topic.name,
+                                                               .partition_count = stored->topic.partition_count,
+                                                               .deleted = stored->deleted};
+    }
     if (v1::CopyInfo info;
         stored && is_latest(stored->topic, partition.description.modified_time_ms) && info.ParseFromString(stored->holes)) {
       topic.deleted = stored->deleted;
@@ -176,7 +180,7 @@ Error CatalogReader::AddTopic(const std::string& id, const ListedTopic& listed, 
   }
   topic.partitions.resize(std::max<size_t>(topic.partitions.size(), std::min(topic.description.partition_count, kStoredPartitionsMax)));
   // Every leader stores a description, also that of an empty partition. A purge deletes one folder after the other.
-  for (uint32_t number = 0; has_description && !topic.deleted && number < topic.partitions.size(); ++number) {
+  for (uint32_t number = 0; !topic.description_files.empty() && !topic.deleted && number < topic.partitions.size(); ++number) {
     if (listed.contains(number)) continue;
     topic.missing_folders.push_back(UnknownLoss(static_cast<int32_t>(number)));
     topic.partitions[number].folder = tier::PartitionFolder(catalog->cluster_id, id, number);

@@ -28,6 +28,14 @@ inline bool IsUnreadableObject(const Status& status) {
   return status.reason() == Reason::kObjectDamaged || objects::FailureOf(status) == objects::Failure::kArchived;
 }
 
+// What a partition's current description says of its topic.
+struct DescriptionFile {
+  std::string path;
+  std::string topic_name;
+  uint32_t partition_count = 0;
+  bool deleted = false;
+};
+
 struct StoredTopic {
   std::string id;
   tier::TopicDescription description;
@@ -35,6 +43,7 @@ struct StoredTopic {
   std::vector<v1::CopyHole> holes = {};  // of the topic itself, which is or was a copy
   int64_t last_append_ms = 0;
   std::vector<StoredLog> partitions;
+  std::map<int32_t, DescriptionFile> description_files = {};  // by partition
   std::vector<v1::CopyHole> missing_folders = {};
   std::set<int32_t> with_two_histories = {};  // partitions
   std::vector<std::string> losses = {};       // that no range of offsets names

@@ -1,6 +1,7 @@
 // Verifies the tiered topics in an object store.
 #pragma once
 
+#include <set>
 #include <string>
 #include <vector>
 
@@ -14,12 +15,13 @@ struct TierVerifyOptions {
   std::vector<std::string> topics = {};  // patterns
   // What a running cluster has reported, before the store was listed. The store must have all that it has uploaded.
   std::vector<v1::PartitionDetails> of_cluster = {};
-  Source* cluster = nullptr;  // the same one, if there is one
+  std::set<std::string> deleted_ids = {};  // of its topics that are not purged yet
+  Source* cluster = nullptr;               // the same one, if there is one
   BackupLimits limits = {};
 };
 
 // Reads every record, and checks all checksums. Damage is a result, not an error. `source` is for a restore. STORE_FAILED, INTERRUPTED.
-Result<Account> VerifyTier(TierSource& source, objects::Store& store, const TierVerifyOptions& options, const Clock& clock,
+Result<Account> VerifyTier(TierSource& source, objects::Store& store, const TierVerifyOptions& requested, const Clock& clock,
                            const BackupObserver& observer);
 
 }  // namespace flotilla::copy

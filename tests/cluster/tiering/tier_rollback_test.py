@@ -4,12 +4,13 @@ import contextlib
 import os
 import re
 import shutil
+import subprocess
 
-from nodes import Cluster, wait_until
+from nodes import Cluster, cli, wait_until
 from open_transactions import TransactionalProducer
 from scene import main
 from schema_scene import json_lines
-from tier_scene import TierScene, details_of, some_values, wait_until_evicted
+from tier_scene import TierScene, details_of, some_values, stored_paths, wait_until_evicted
 
 
 class RolledBackClusterTest(TierScene):
@@ -54,14 +55,29 @@ class RolledBackClusterTest(TierScene):
         records = json_lines("\n".join(line for line in said.splitlines() if line.startswith("{")))
         return [base64.b64decode(one["value"]["base64"]) for one in records]
 
-    def assert_the_advice_separates_the_histories(self, live):
-        advice = re.search(r"has abandoned these objects.*", self.verify("--cluster", code=1))[0]
-        named = re.findall(r"\S+\.log", advice)
-        self.assertEqual({self.place / path for path in named}, self.abandoned_objects)
-        saved = self.folder / f"{self.topic}-saved"
+    def follow_the_advice(self):
+        """Moves what `tier verify` names to `self.saved`, and returns its former paths."""
+        advice = re.findall(r"has abandoned these objects.*reads them:(.*)", self.verify("--cluster", code=1))
+        named = re.findall(r"\S+/\S*", " ".join(advice))
+        self.saved = self.folder / f"{self.topic}-saved"
         for path in named:
-            os.renames(self.place / path, saved / path)
-        self.assertEqual(self.export(saved, code=8), self.abandoned)
+            os.renames(self.place / path, self.saved / path)
+        return {self.place / path for path in named}
+
+    def topic_folder(self):
+        return stored_paths(self.place, f"*/{self.topic_id}")[0]
+
+    def abandoned_description(self, folder):
+        wait_until("the restored leader has stored its description", lambda: len(stored_paths(folder, "0/topic/*[0-9]")) == 2)
+        return stored_paths(folder, "0/topic/*[0-9]")[1]
+
+    def is_listed_as_deleted(self):
+        command = [cli(), "tier", "list", self.place, "--topics", self.topic]
+        return "was deleted" in subprocess.run(command, capture_output=True, text=True, check=True).stderr
+
+    def assert_the_advice_separates_the_histories(self, live):
+        self.assertEqual(self.follow_the_advice(), self.abandoned_objects)
+        self.assertEqual(self.export(self.saved, code=8), self.abandoned)
         self.assertEqual(self.export(self.place), self.common + live)
         self.verify("--cluster", code=0)
 
@@ -118,6 +134,55 @@ class RolledBackClusterTest(TierScene):
         self.verify("--cluster", code=0)
         self.assertEqual(self.export(self.place), live[20:])
 
+    def test_the_topic_is_newer_than_the_snapshot(self):
+        self.topic_id = "none"
+        with self.abandoned_history():
+            self.create_tiered()
+            abandoned, folder = self.upload(20, seed=1), self.topic_folder()
+        self.create_tiered()
+        live = self.upload(30, seed=2)
+        self.assertEqual(self.follow_the_advice(), {folder})
+        self.assertEqual((self.export(self.saved), self.export(self.place)), (abandoned, live))
+        self.verify("--cluster", code=0)
+
+    def test_the_abandoned_history_has_recreated_the_topic(self):
+        self.create_tiered()
+        live, folder = self.upload(20, seed=1), self.topic_folder()
+        with self.abandoned_history():
+            self.restart(2)
+            self.run_on(self.cluster, "topic", "delete", self.topic, "--yes")
+            wait_until("the store knows of the deletion", self.is_listed_as_deleted)
+            self.verify("--cluster", code=0)
+            self.create_tiered()
+            abandoned, recreated = self.upload(30, seed=2), self.topic_folder()
+        description = self.abandoned_description(folder)
+        self.assertEqual(self.follow_the_advice(), {recreated, description})
+        self.assertEqual((self.export(self.saved), self.export(self.place)), (abandoned, live))
+        self.assertFalse(self.is_listed_as_deleted())
+        self.verify("--cluster", code=0)
+
+    def test_a_partition_is_newer_than_the_snapshot(self):
+        self.create_tiered()
+        live = self.upload(20, seed=1)
+        with self.abandoned_history():
+            self.restart(2)
+            self.run_on(self.cluster, "topic", "add-partitions", self.topic, 2)
+            self.write(some_values(10), partition=1)
+            wait_until_evicted(self.client, self.topic)
+        description = self.abandoned_description(self.topic_folder())
+        self.assertEqual(self.follow_the_advice(), {self.topic_folder() / "1", description})
+        self.assertEqual(self.export(self.place), live)
+        self.verify("--cluster", code=0)
+
+    def test_tiering_was_off_at_the_snapshot(self):
+        self.create_tiered(tiering="off")
+        with self.abandoned_history():
+            self.alter("tiering=on")
+            abandoned = self.upload(20, seed=1)
+        self.write(some_values(30, seed=2))
+        self.assertEqual(self.follow_the_advice(), self.abandoned_objects)
+        self.assertEqual(self.export(self.saved), abandoned)
+
     def test_no_reader_vouches_for_a_longer_abandoned_history_with_the_later_epoch(self):
         self.roll_back(120, restarts=2)
         live = self.upload(30, seed=3)
@@ -129,6 +194,8 @@ class RolledBackClusterTest(TierScene):
         self.assert_the_advice_separates_the_histories(live)
         self.run_on(None, *mirror)
         self.assertEqual(replica.nodes[0].client.values(self.topic), self.common + live)
+        shutil.copytree(self.saved, self.place, dirs_exist_ok=True)
+        self.assertIn("two histories", self.run_on(None, *mirror, code=5))  # the replica is ahead of what it may read
 
 
 if __name__ == "__main__":
