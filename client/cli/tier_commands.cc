@@ -1,5 +1,6 @@
 // `tier list|verify|restore|claim`.
 #include <algorithm>
+#include <iterator>
 #include <memory>
 #include <nlohmann/json.hpp>
 
@@ -111,16 +112,6 @@ client::Result<std::vector<v1::PartitionDetails>> ListTieredPartitions(client::C
   return all;
 }
 
-client::Result<std::set<std::string>> ListDeletedTopicIds(client::Client& cluster) {
-  v1::ListTopicsRequest request;
-  request.set_deleted(true);
-  v1::ListTopicsResponse response;
-  if (client::Error error = copy::ReadAllPages(cluster, request, &response); !error.ok()) return error;
-  std::set<std::string> ids;
-  for (const v1::Topic& topic : response.topics()) ids.insert(topic.topic().topic_id());
-  return ids;
-}
-
 int RunTierVerify(Session& session, const TierArguments& arguments) {
   copy::TierVerifyOptions options{.topics = arguments.topics, .limits = {.wait = session.timeout(), .wait_option = "--timeout"}};
   TierPlace place = arguments.place;
@@ -128,11 +119,12 @@ int RunTierVerify(Session& session, const TierArguments& arguments) {
   if (arguments.with_cluster) {
     const client::Result<v1::GetServerInfoResponse> info = copy::ReadServerInfo(session.client());
     const auto partitions = info.ok() ? ListTieredPartitions(session.client()) : info.error();
-    const auto deleted_ids = partitions.ok() ? ListDeletedTopicIds(session.client()) : partitions.error();
-    if (!deleted_ids.ok()) return session.Fail(deleted_ids.error());
+    const auto all = partitions.ok() ? copy::ListPartitionDetails(session.client(), std::nullopt) : partitions.error();
+    if (!all.ok()) return session.Fail(all.error());
     place.cluster_id = info->cluster_id();
     options.of_cluster = *partitions;
-    options.deleted_ids = *deleted_ids;
+    std::ranges::copy_if(*all, std::back_inserter(options.of_deleted_topics),
+                         [](const v1::PartitionDetails& one) { return one.topic().topic_namespace() == "deleted"; });
     cluster = copy::NewFlotillaSource(session.client());
     options.cluster = cluster.get();
   }

@@ -114,7 +114,8 @@ Result<CatalogReader::ListedCluster> CatalogReader::List() {
     if (choice_.term_max && term > choice_.term_max) continue;
     Listed& listed = clusters[std::string(parts[0])][std::string(parts[1])][*partition];
     if (object) listed.objects.push_back({.id = *object, .size_bytes = info.size_bytes, .modified_time_ms = info.modified_time_ms});
-    else if (term && info.name > listed.description.name) listed.description = info;
+    else if (term) listed.description_files.push_back({.info = info, .term = *term});
+    if (!object && term && info.name > listed.description.name) listed.description = info;
     listed.deleted_before = std::max(listed.deleted_before, start.value_or(Offset{}));
   }
   if (!wanted.empty()) {
@@ -145,6 +146,7 @@ Error CatalogReader::AddTopic(const std::string& id, const ListedTopic& listed, 
     topic.description = description;
     return true;
   };
+  bool has_description = false;
   for (const auto& [number, partition] : listed) {
     const std::string folder = tier::PartitionFolder(catalog->cluster_id, id, number);
     const flotilla::Result<Newest> newest = ReadNewest(folder, partition.objects);
@@ -154,12 +156,8 @@ Error CatalogReader::AddTopic(const std::string& id, const ListedTopic& listed, 
     is_latest(known.topic, 0);
     topic.last_append_ms = std::max(topic.last_append_ms, known.last_append_ms);
     FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto stored, ReadDescription(partition.description, &topic));
-    if (stored) {
-      topic.description_files[static_cast<int32_t>(number)] = {.path = partition.description.name,
-                                                               .topic_name = stored->topic.name,
-                                                               .partition_count = stored->topic.partition_count,
-                                                               .deleted = stored->deleted};
-    }
+    has_description |= stored.has_value();
+    topic.description_files[static_cast<int32_t>(number)] = partition.description_files;
     if (v1::CopyInfo info;
         stored && is_latest(stored->topic, partition.description.modified_time_ms) && info.ParseFromString(stored->holes)) {
       topic.deleted = stored->deleted;
@@ -180,7 +178,7 @@ Error CatalogReader::AddTopic(const std::string& id, const ListedTopic& listed, 
   }
   topic.partitions.resize(std::max<size_t>(topic.partitions.size(), std::min(topic.description.partition_count, kStoredPartitionsMax)));
   // Every leader stores a description, also that of an empty partition. A purge deletes one folder after the other.
-  for (uint32_t number = 0; !topic.description_files.empty() && !topic.deleted && number < topic.partitions.size(); ++number) {
+  for (uint32_t number = 0; has_description && !topic.deleted && number < topic.partitions.size(); ++number) {
     if (listed.contains(number)) continue;
     topic.missing_folders.push_back(UnknownLoss(static_cast<int32_t>(number)));
     topic.partitions[number].folder = tier::PartitionFolder(catalog->cluster_id, id, number);

@@ -28,12 +28,9 @@ inline bool IsUnreadableObject(const Status& status) {
   return status.reason() == Reason::kObjectDamaged || objects::FailureOf(status) == objects::Failure::kArchived;
 }
 
-// What a partition's current description says of its topic.
 struct DescriptionFile {
-  std::string path;
-  std::string topic_name;
-  uint32_t partition_count = 0;
-  bool deleted = false;
+  objects::ObjectInfo info;
+  Term term;
 };
 
 struct StoredTopic {
@@ -43,7 +40,7 @@ struct StoredTopic {
   std::vector<v1::CopyHole> holes = {};  // of the topic itself, which is or was a copy
   int64_t last_append_ms = 0;
   std::vector<StoredLog> partitions;
-  std::map<int32_t, DescriptionFile> description_files = {};  // by partition
+  std::map<int32_t, std::vector<DescriptionFile>> description_files = {};  // by partition that has a folder
   std::vector<v1::CopyHole> missing_folders = {};
   std::set<int32_t> with_two_histories = {};  // partitions
   std::vector<std::string> losses = {};       // that no range of offsets names
@@ -83,6 +80,7 @@ class CatalogReader {
   struct Listed {
     std::vector<StoredObject> objects;
     Offset deleted_before;
+    std::vector<DescriptionFile> description_files;
     objects::ObjectInfo description;  // the current one; without a name if there is none
   };
   using ListedTopic = std::map<uint32_t, Listed>;

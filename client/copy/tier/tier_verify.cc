@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <map>
 #include <set>
+#include <tuple>
 #include <utility>
 
 #include "client/copy/export/export.h"
@@ -51,81 +52,97 @@ void DeclareUploads(const TierCatalog& catalog, const TierVerifyOptions& options
 struct Abandoned {
   std::vector<std::string> paths = {};  // of objects and folders
   std::vector<std::string> losses = {};
+
+  void Add(const v1::PartitionDetails& details, const std::string& loss) {
+    losses.push_back("partition " + std::to_string(details.partition().partition()) + ": " + loss);
+  }
 };
 
-// Compares the store with the cluster. Only the cluster's records and its NOT_FOUND count as evidence: its lists may be outdated, and omit
-// the topics that the caller may not describe.
+// A leader deletes the descriptions that sort before its own. An older one that sorts after it is abandoned, and hides it.
+void CompareDescriptions(const std::vector<DescriptionFile>& files, const v1::PartitionDetails& details, Abandoned& found) {
+  const Term epoch{static_cast<uint64_t>(details.partition().leader_epoch())};
+  const auto rank = [epoch](const DescriptionFile& file) { return std::tuple(file.term == epoch, file.info.modified_time_ms); };
+  const auto own = std::ranges::max_element(files, {}, rank);
+  for (const DescriptionFile& file : files) {
+    if (own->term == epoch && file.info.name > own->info.name && file.info.modified_time_ms < own->info.modified_time_ms) {
+      found.paths.push_back(file.info.name);
+    } else if (own->term != epoch && file.term > epoch) {
+      return found.Add(details, "its leader has not stored the topic's settings yet; check `flotilla cluster health`, and verify again");
+    }
+  }
+}
+
+// Its records cannot be fetched, but it gets no new ones either.
+void CompareDeleted(const StoredLog& log, const v1::PartitionDetails& details, Abandoned& found) {
+  for (const LogPiece& piece : log.pieces) {
+    if (SignedOffset(piece.end) > details.high_watermark()) found.paths.push_back(log.folder + tier::FileName(piece.object.id));
+  }
+}
+
+// Compares the store with the cluster. A topic or partition is gone only if the cluster answers NOT_FOUND: its lists may be outdated, and
+// omit the topics that the caller may not describe.
 class ClusterComparison {
  public:
   // References outlive this.
   ClusterComparison(objects::Store& store, const std::string& cluster_id, const TierVerifyOptions& options, const Clock& clock)
       : store_(store), cluster_id_(cluster_id), options_(options), clock_(clock) {
-    for (const v1::PartitionDetails& details : options.of_cluster) reported_[details.topic().topic_id()].push_back(&details);
+    for (const v1::PartitionDetails& details : options.of_cluster) live_[details.topic().topic_id()].push_back(&details);
+    for (const v1::PartitionDetails& details : options.of_deleted_topics) deleted_[details.topic().topic_id()].push_back(&details);
   }
 
   Result<Abandoned> FindAbandoned(const StoredTopic& topic) {
+    const bool is_deleted = !live_.contains(topic.id);
+    if (is_deleted && !deleted_.contains(topic.id)) return CompareUnreported(topic);
+    const Partitions& reported = (is_deleted ? deleted_ : live_).at(topic.id);
+    const TopicKey key{.name = is_deleted ? "" : reported.front()->topic().name(), .id = topic.id};
+    const std::string_view not_found = is_deleted ? client::reasons::kTopicNotFound : client::reasons::kPartitionNotFound;
     Abandoned found;
-    if (options_.deleted_ids.contains(topic.id)) return found;
-    const std::vector<const v1::PartitionDetails*>& reported = reported_[topic.id];
-    ReadFrom from{.topic = {.name = reported.empty() ? topic.description.name : reported.front()->topic().name(), .id = topic.id}};
-    for (; from.partition < std::ssize(topic.partitions); ++from.partition) {
-      const Error error = from.partition < std::ssize(reported)
-                              ? CompareReported(topic, from, *reported[static_cast<size_t>(from.partition)], &found)
-                              : CompareUnreported(topic, from, &found);
-      // A reported topic was deleted meanwhile, and may be undeleted.
-      if (error.reason() == client::reasons::kTopicNotFound && reported.empty()) {
-        return Abandoned{.paths = {tier::TopicFolder(cluster_id_, topic.id)}};
+    for (const auto& [partition, descriptions] : topic.description_files) {
+      const auto index = static_cast<size_t>(partition);
+      const ReadFrom from{.topic = key, .partition = partition};
+      if (index >= reported.size()) {
+        const Error error = ReadOffsetsOf(*options_.cluster, from).error();
+        if (error.reason() == not_found) found.paths.push_back(topic.partitions[index].folder);
+        else if (!error.ok()) return error;
+      } else if (const v1::PartitionDetails& details = *reported[index]; details.leader_answered()) {
+        CompareDescriptions(descriptions, details, found);
+        if (is_deleted) CompareDeleted(topic.partitions[index], details, found);
+        else if (Error error = CompareRecords(topic, from, details, found); !error.ok()) return error;
       }
-      if (error.reason() == client::reasons::kPartitionNotFound) break;
-      if (!error.ok()) return error;
-    }
-    // An abandoned description hides the cluster's own if its leader epoch is not earlier.
-    for (const auto& [partition, file] : topic.description_files) {
-      const bool differs = file.deleted || file.topic_name != from.topic.name || std::cmp_greater(file.partition_count, from.partition);
-      if (differs && partition < from.partition) found.paths.push_back(file.path);
-    }
-    for (; from.partition < std::ssize(topic.partitions); ++from.partition) {
-      const StoredLog& log = topic.partitions[static_cast<size_t>(from.partition)];
-      if (!log.pieces.empty() || topic.description_files.contains(from.partition)) found.paths.push_back(log.folder);
     }
     return found;
   }
 
  private:
-  Error CompareReported(const StoredTopic& topic, const ReadFrom& from, const v1::PartitionDetails& details, Abandoned* found) {
-    if (!details.leader_answered()) return {};
-    // With one history, the objects up to the cluster's newest one are its own.
-    const bool has_two = topic.with_two_histories.contains(from.partition);
-    return Compare(topic, from, details.log_start_offset(), has_two ? details.log_start_offset() : details.tier().uploaded_end_offset(),
-                   found);
+  using Partitions = std::vector<const v1::PartitionDetails*>;  // in their order
+
+  Result<Abandoned> CompareUnreported(const StoredTopic& topic) {
+    const Error error = ReadOffsetsOf(*options_.cluster, {.topic = {.name = topic.description.name, .id = topic.id}}).error();
+    if (error.ok()) return Abandoned{.losses = {"which the cluster does not tier: if a rollback has turned tiering off, turn it on again"}};
+    if (error.reason() != client::reasons::kTopicNotFound) return error;
+    return Abandoned{.paths = {tier::TopicFolder(cluster_id_, topic.id)},
+                     .losses = {"which the cluster does not have: if it was just purged, its objects are about to be deleted"}};
   }
 
-  // A partition that is gone, new, or not tiered.
-  Error CompareUnreported(const StoredTopic& topic, const ReadFrom& from, Abandoned* found) {
-    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const PartitionOffsets offsets, ReadOffsetsOf(*options_.cluster, from));
-    return Compare(topic, from, offsets.log_start_offset, offsets.log_start_offset, found);
-  }
-
-  // Compares the objects that end after the offset `after`.
-  Error Compare(const StoredTopic& topic, const ReadFrom& from, int64_t log_start_offset, int64_t after, Abandoned* found) {
+  Error CompareRecords(const StoredTopic& topic, const ReadFrom& from, const v1::PartitionDetails& details, Abandoned& found) {
     const StoredLog& log = topic.partitions[static_cast<size_t>(from.partition)];
-    const std::string where = "partition " + std::to_string(from.partition) + ": ";
-    if (const int64_t start = SignedOffset(log.start); start > log_start_offset) {
+    if (const int64_t start = SignedOffset(log.start); start > details.log_start_offset()) {
       FLOTILLA_ASSIGN_OR_RETURN_ERROR(const PartitionOffsets now, ReadOffsetsOf(*options_.cluster, from));  // retention may have just run
       if (start > now.log_start_offset) {
-        found->losses.push_back(where + "an abandoned history was trimmed at offset " + std::to_string(start) +
-                                ", and the cluster's log starts at " + std::to_string(now.log_start_offset) +
-                                "; the offsets between are deleted from the store, or hidden from its readers, until the cluster trims "
-                                "them too");
+        found.Add(details, "an abandoned history was trimmed at offset " + std::to_string(start) + ", and the cluster's log starts at " +
+                               std::to_string(now.log_start_offset) +
+                               "; the offsets between are deleted from the store, or hidden from its " +
+                               "readers, until the cluster trims them too");
       }
     }
-    FLOTILLA_ASSIGN_OR_RETURN_ERROR(
-        const std::vector<std::string> paths,
-        Histories(store_).FindAbandoned(log, Offset{static_cast<uint64_t>(after)}, *options_.cluster, from, clock_, options_.limits.wait));
-    found->paths.insert(found->paths.end(), paths.begin(), paths.end());
-    if (paths.empty() && topic.with_two_histories.contains(from.partition)) {
-      found->losses.push_back(
-          where + "no object contradicts the cluster's committed records, so keep them all; read this partition from the cluster");
+    // With one history, the objects up to the cluster's newest one are its own.
+    const bool has_two = topic.with_two_histories.contains(from.partition);
+    const Offset after{static_cast<uint64_t>(has_two ? details.log_start_offset() : details.tier().uploaded_end_offset())};
+    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::vector<std::string> paths,
+                                    Histories(store_).FindAbandoned(log, after, *options_.cluster, from, clock_, options_.limits.wait));
+    found.paths.insert(found.paths.end(), paths.begin(), paths.end());
+    if (paths.empty() && has_two) {
+      found.Add(details, "no object contradicts the cluster's committed records, so keep them all; read this partition from the cluster");
     }
     return {};
   }
@@ -134,7 +151,9 @@ class ClusterComparison {
   const std::string& cluster_id_;
   const TierVerifyOptions& options_;
   const Clock& clock_;
-  std::map<std::string, std::vector<const v1::PartitionDetails*>> reported_;  // by topic id, in the order of the partitions
+  // By topic id.
+  std::map<std::string, Partitions> live_;
+  std::map<std::string, Partitions> deleted_;
 };
 
 Error ReportAbandoned(const TierCatalog& catalog, objects::Store& store, const TierVerifyOptions& options, const Clock& clock,

@@ -1,7 +1,6 @@
 // Verifies the tiered topics in an object store.
 #pragma once
 
-#include <set>
 #include <string>
 #include <vector>
 
@@ -15,8 +14,8 @@ struct TierVerifyOptions {
   std::vector<std::string> topics = {};  // patterns
   // What a running cluster has reported, before the store was listed. The store must have all that it has uploaded.
   std::vector<v1::PartitionDetails> of_cluster = {};
-  std::set<std::string> deleted_ids = {};  // of its topics that are not purged yet
-  Source* cluster = nullptr;               // the same one, if there is one
+  std::vector<v1::PartitionDetails> of_deleted_topics = {};
+  Source* cluster = nullptr;  // the same one, if there is one
   BackupLimits limits = {};
 };
 

@@ -76,7 +76,7 @@ class RolledBackClusterTest(TierScene):
         return "was deleted" in subprocess.run(command, capture_output=True, text=True, check=True).stderr
 
     def assert_the_advice_separates_the_histories(self, live):
-        self.assertEqual(self.follow_the_advice(), self.abandoned_objects)
+        self.assertEqual({path for path in self.follow_the_advice() if path.parent.name != "topic"}, self.abandoned_objects)
         self.assertEqual(self.export(self.saved, code=8), self.abandoned)
         self.assertEqual(self.export(self.place), self.common + live)
         self.verify("--cluster", code=0)
@@ -179,9 +179,39 @@ class RolledBackClusterTest(TierScene):
         with self.abandoned_history():
             self.alter("tiering=on")
             abandoned = self.upload(20, seed=1)
-        self.write(some_values(30, seed=2))
+        live = self.write(some_values(30, seed=2))
+        self.assertIn("turn it on again", self.verify("--cluster", code=1))
+        self.alter("tiering=on")
+        wait_until_evicted(self.client, self.topic)
         self.assertEqual(self.follow_the_advice(), self.abandoned_objects)
-        self.assertEqual(self.export(self.saved), abandoned)
+        self.assertEqual((self.export(self.saved), self.export(self.place)), (abandoned, live))
+
+    def test_the_abandoned_history_has_changed_a_setting(self):
+        self.create_tiered()
+        self.upload(20, seed=1)
+        with self.abandoned_history():
+            wait_until("the new leader has stored its description", lambda: stored_paths(self.topic_folder(), "0/topic/*2-*1"))
+            self.alter("retention_ms=1d")
+            wait_until("the setting is stored", lambda: stored_paths(self.topic_folder(), "0/topic/*2-*2"))
+        description = self.abandoned_description(self.topic_folder())
+        self.assertEqual(self.follow_the_advice(), {description})
+        self.verify("--cluster", code=0)
+
+    def test_the_topic_was_deleted_at_the_snapshot(self):
+        self.create_tiered()
+        kept = self.upload(20, seed=1)
+        self.run_on(self.cluster, "topic", "delete", self.topic, "--yes")
+        with self.abandoned_history():
+            self.restart(2)
+            self.run_on(self.cluster, "topic", "undelete", self.topic)
+            self.run_on(self.cluster, "topic", "add-partitions", self.topic, 2)
+            self.write(some_values(10), partition=1)
+            self.upload(20, seed=2)
+        description = self.abandoned_description(self.topic_folder())
+        self.assertEqual(self.follow_the_advice(), self.abandoned_objects | {description, self.topic_folder() / "1"})
+        self.assertTrue(self.is_listed_as_deleted())
+        self.assertEqual(self.export(self.place), kept)
+        self.verify("--cluster", code=0)
 
     def test_no_reader_vouches_for_a_longer_abandoned_history_with_the_later_epoch(self):
         self.roll_back(120, restarts=2)
