@@ -27,6 +27,8 @@ void Release(void* owner) {
 
 // gRPC copies what is this small into the slice itself, which is cheaper than an owner on the heap.
 constexpr size_t kInlineBytesMax = 64;
+// A received slice pins a read buffer of 8 KiB or more, for as long as its entries are in the tail cache.
+constexpr size_t kSharedSliceBytesMin = 4096;
 
 grpc::Slice ToSlice(const Bytes& bytes) {
   if (bytes.size() <= kInlineBytesMax) return grpc::Slice(bytes.data(), bytes.size());
@@ -53,7 +55,7 @@ Bytes ToBytes(const grpc::ByteBuffer& buffer) {
   if (!buffer.Valid() || buffer.Length() == 0) return {};
   std::vector<grpc::Slice> slices;
   if (!buffer.Dump(&slices).ok()) return {};
-  if (slices.size() == 1) {
+  if (slices.size() == 1 && slices[0].size() >= kSharedSliceBytesMin) {
     const auto owner = std::make_shared<const grpc::Slice>(std::move(slices[0]));
     return Bytes(owner, {reinterpret_cast<const char*>(owner->begin()), owner->size()});
   }

@@ -15,8 +15,7 @@ namespace flotilla::rpc {
 // One slice per piece; gRPC holds on to the pieces' memory until they are written.
 grpc::ByteBuffer ToByteBuffer(EncodedMessage message);
 grpc::ByteBuffer ToByteBuffer(const Bytes& bytes);
-// All of it in one piece. What came in one slice is shared, what came in many (more than some 8 KiB did) is
-// copied once.
+// All of it in one piece. A single slice of 4 KiB or more is shared. Anything else is copied once.
 Bytes ToBytes(const grpc::ByteBuffer& buffer);
 
 }  // namespace flotilla::rpc

@@ -1,7 +1,8 @@
 flotilla_test(
   server_rpc_test
-  SOURCES handshakes_test.cc
+  SOURCES byte_buffer_test.cc
+          handshakes_test.cc
           listener_test.cc
           peer_codec_test.cc
           refused_connection_test.cc
-  LIBRARIES flotilla_peer_codec flotilla_messages flotilla_listener)
+  LIBRARIES flotilla_peer_codec flotilla_messages flotilla_listener flotilla_grpc_base gRPC::grpc++)
