@@ -20,9 +20,9 @@ class Growth:
     def add(self, owner, resource, value):
         self._samples[owner, resource].append(value)
 
-    def sample_process(self, owner, pid):
+    def sample_process(self, owner, pid, excluded_bytes=0):
         status = dict(line.split(":", 1) for line in pathlib.Path(f"/proc/{pid}/status").read_text().splitlines())
-        self.add(owner, "memory, MiB", int(status["RssAnon"].split()[0]) / 1024)
+        self.add(owner, "memory, MiB", int(status["RssAnon"].split()[0]) / 1024 - excluded_bytes / MIB)
         self.add(owner, "descriptors", len(os.listdir(f"/proc/{pid}/fd")))
         self.add(owner, "threads", int(status["Threads"]))
 

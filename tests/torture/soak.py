@@ -27,7 +27,7 @@ from flotilla.v1 import coordination_pb2, coordination_pb2_grpc  # noqa: E402
 from gateway_scene import GatewayCluster  # noqa: E402
 from growth import NOISE, Growth  # noqa: E402
 from kafka_wire import KafkaConnection  # noqa: E402
-from looks import flotilla  # noqa: E402
+from looks import flotilla, node_metrics  # noqa: E402
 from mirror_scene import RunningCommand  # noqa: E402
 from nemesis import Nemesis  # noqa: E402
 from nodes import Cluster, wait_until  # noqa: E402
@@ -38,7 +38,8 @@ ROUND_S = 60
 # Caches and logs are small, so that they fill during the first third of this time.
 GROWTH_MINUTES_MIN = 30
 STORAGE = {"write_buffer": "16MiB", "wal_max": "64MiB", "block_cache": "8MiB", "tail_cache": "8MiB"}
-# So are tcmalloc's. By default its thread caches and free pages take hours to fill at this load, and a leak could hide in them.
+TIER_CACHE_BYTES = 32 << 20  # the minimum
+# tcmalloc's caches are small too. By default they take hours to fill at this load, and a leak could hide in them.
 ALLOCATOR = {"TCMALLOC_MAX_TOTAL_THREAD_CACHE_BYTES": str(1 << 20), "TCMALLOC_AGGRESSIVE_DECOMMIT": "true"}
 # More than a coordinator keeps of request ids, watch history and log (server/coordinator/locks/limits.h).
 REPORTS_TO_FILL = 60_000
@@ -90,7 +91,7 @@ class Soak:
 
     def _start_servers(self, context):
         self._store = context(tempfile.TemporaryDirectory(prefix="flotilla_soak_store_"))
-        tier = {"location": self._store, "object_size": "1MiB", "delete_delay": "10s", "cache": "32MiB"}
+        tier = {"location": self._store, "object_size": "1MiB", "delete_delay": "10s", "cache": f"{TIER_CACHE_BYTES}B"}
         self.cluster = cluster = GatewayCluster(3, settings={"storage": STORAGE, "tier": tier})
         for node in cluster.nodes:
             node.configure({"node": {"rack": f"rack-{node.number}"}})
@@ -155,8 +156,11 @@ class Soak:
         self.cluster.check_alive()
         assert self._mirror.process.poll() is None, self._mirror.log()
         copy = self._copy.nodes[0]
-        for owner, service in (("node 1", self.cluster.nodes[0]), ("gateway 1", self.cluster.gateways[0]), ("mirror", self._mirror),
-                               ("copy's node", copy)):
+        # It fills and empties as leaderships move, by much more than the growth that fails a run.
+        tier_cache_bytes, = node_metrics(self.cluster.nodes[0], "flotilla_tier_cache_bytes")
+        assert tier_cache_bytes <= TIER_CACHE_BYTES, f"the tier cache of node 1 has {tier_cache_bytes} bytes"
+        self.growth.sample_process("node 1", self.cluster.nodes[0].process.pid, excluded_bytes=tier_cache_bytes)
+        for owner, service in (("gateway 1", self.cluster.gateways[0]), ("mirror", self._mirror), ("copy's node", copy)):
             self.growth.sample_process(owner, service.process.pid)
         for node in self.cluster.nodes:
             self.growth.sample_directory(f"node {node.number}", node.data_dir / "db")
