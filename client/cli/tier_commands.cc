@@ -1,8 +1,8 @@
 // `tier list|verify|restore|claim`.
 #include <algorithm>
-#include <iterator>
 #include <memory>
 #include <nlohmann/json.hpp>
+#include <set>
 
 #include "client/cli/account_text.h"
 #include "client/cli/commands.h"
@@ -101,15 +101,19 @@ int RunTierList(Session& session, const TierArguments& arguments) {
   return ReportTierCatalog(session, **catalog, arguments, (*catalog)->AccountOfListing(arguments.topics));
 }
 
-client::Result<std::vector<v1::PartitionDetails>> ListTieredPartitions(client::Client& cluster) {
+client::Result<copy::ReportedPartitions> ListReportedPartitions(client::Client& cluster) {
   FLOTILLA_ASSIGN_OR_RETURN_ERROR(const std::vector<v1::Topic> topics, copy::ListMatchingTopics(cluster, {}));
-  std::vector<v1::PartitionDetails> all;
+  std::set<std::string> tiered_ids;
   for (const v1::Topic& topic : topics) {
-    if (!topic.config().contains("tiering") || topic.config().at("tiering") == "off") continue;
-    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto partitions, copy::ListPartitionDetails(cluster, copy::KeyOf(topic)));
-    all.insert(all.end(), partitions.begin(), partitions.end());
+    if (topic.config().contains("tiering") && topic.config().at("tiering") != "off") tiered_ids.insert(topic.topic().topic_id());
   }
-  return all;
+  FLOTILLA_ASSIGN_OR_RETURN_ERROR(const auto partitions, copy::ListPartitionDetails(cluster, std::nullopt));
+  copy::ReportedPartitions reported;
+  for (const v1::PartitionDetails& details : partitions) {
+    if (details.topic().topic_namespace() == "deleted") reported.deleted.push_back(details);
+    else if (tiered_ids.contains(details.topic().topic_id())) reported.tiered.push_back(details);
+  }
+  return reported;
 }
 
 int RunTierVerify(Session& session, const TierArguments& arguments) {
@@ -118,13 +122,10 @@ int RunTierVerify(Session& session, const TierArguments& arguments) {
   std::unique_ptr<copy::Source> cluster;
   if (arguments.with_cluster) {
     const client::Result<v1::GetServerInfoResponse> info = copy::ReadServerInfo(session.client());
-    const auto partitions = info.ok() ? ListTieredPartitions(session.client()) : info.error();
-    const auto all = partitions.ok() ? copy::ListPartitionDetails(session.client(), std::nullopt) : partitions.error();
-    if (!all.ok()) return session.Fail(all.error());
+    const auto reported = info.ok() ? ListReportedPartitions(session.client()) : info.error();
+    if (!reported.ok()) return session.Fail(reported.error());
     place.cluster_id = info->cluster_id();
-    options.of_cluster = *partitions;
-    std::ranges::copy_if(*all, std::back_inserter(options.of_deleted_topics),
-                         [](const v1::PartitionDetails& one) { return one.topic().topic_namespace() == "deleted"; });
+    options.reported = *reported;
     cluster = copy::NewFlotillaSource(session.client());
     options.cluster = cluster.get();
   }

@@ -41,7 +41,7 @@ set(backup_sources backup_plan.cc backup_reader.cc backup_writer.cc catalog.cc c
                    job_runner.cc object_store.cc prune.cc restore.cc restore_choice.cc restore_offsets.cc store_lock.cc verify.cc)
 list(TRANSFORM backup_sources PREPEND backup/)
 
-set(tier_sources tier/histories.cc tier/tier_catalog.cc tier/tier_source.cc tier/tier_verify.cc)
+set(tier_sources tier/cluster_comparison.cc tier/histories.cc tier/tier_catalog.cc tier/tier_source.cc tier/tier_verify.cc)
 set(export_sources export/export.cc export/parquet_writer.cc)
 
 flotilla_library(

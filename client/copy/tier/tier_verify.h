@@ -5,17 +5,15 @@
 #include <vector>
 
 #include "client/copy/backup/job_runner.h"
+#include "client/copy/tier/cluster_comparison.h"
 #include "client/copy/tier/tier_source.h"
-#include "flotilla/v1/admin.pb.h"
 
 namespace flotilla::copy {
 
 struct TierVerifyOptions {
   std::vector<std::string> topics = {};  // patterns
-  // What a running cluster has reported, before the store was listed. The store must have all that it has uploaded.
-  std::vector<v1::PartitionDetails> of_cluster = {};
-  std::vector<v1::PartitionDetails> of_deleted_topics = {};
-  Source* cluster = nullptr;  // the same one, if there is one
+  Source* cluster = nullptr;             // optional: the store must have all that it has uploaded
+  ReportedPartitions reported = {};      // by `cluster`
   BackupLimits limits = {};
 };
 

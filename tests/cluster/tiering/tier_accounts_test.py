@@ -1,6 +1,8 @@
 """What reads the object store reports each offset that it cannot deliver, and sees changes that no record has followed."""
 import json
+import pathlib
 import shutil
+import tempfile
 
 from backup_scene import commit, committed, contents
 from gateway_scene import GatewayCluster
@@ -11,7 +13,7 @@ from open_transactions import TransactionalProducer
 from scene import main
 from schema_scene import ORDER, RegistryCalls, avro_order, framed, json_lines
 from secured import run_cli
-from tier_scene import TierScene, details_of, some_values, wait_until_evicted, with_flipped_bit
+from tier_scene import EVICT_AT_ONCE, TierScene, details_of, some_values, start_cluster, tier_settings, wait_until_evicted, with_flipped_bit
 
 
 def offsets_of(path):
@@ -68,6 +70,22 @@ class StoredTopicsTest(AccountScene):
         new = self.enterContext(Cluster(1))
         self.on_store(new, "restore", code=8)
         self.assertIn("partition 1: its folder is missing", self.run_on(new, "export", self.topic, code=8))
+
+    def test_verify_does_not_vouch_for_a_leaderless_partition_even_of_a_deleted_topic(self):
+        self.place = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(dir=self.folder)))
+        cluster = start_cluster(self.enterContext, 3, tier_settings(self.place))
+        settings = [f"--set={name}={value}" for name, value in EVICT_AT_ONCE.items()]
+        self.run_on(cluster, "topic", "create", self.topic, "-p", 1, "-r", 1, *settings)
+        leader = cluster.leader_of(self.topic)
+        self.assert_written(leader.client.write(self.topic, b"record"))
+        wait_until_evicted(leader.client, self.topic)
+        self.on_store(cluster, "verify", "--cluster")
+        leader.stop()
+        self.assertIn("partition 0: its leader has not answered", self.on_store(cluster, "verify", "--cluster", code=1))
+        self.run_on(cluster, "topic", "delete", self.topic, "--yes")
+        self.assertIn("partition 0: its leader has not answered", self.on_store(cluster, "verify", "--cluster", code=1))
+        cluster.heal()
+        self.on_store(cluster, "verify", "--cluster")
 
     def test_copies_of_a_cluster_pass_its_lost_object_and_a_later_backup_has_it_once_it_is_back(self):
         self.create_tiered()
