@@ -5,6 +5,7 @@
 import argparse
 import collections
 import contextlib
+import ctypes
 import json
 import os
 import pathlib
@@ -41,6 +42,7 @@ STORAGE = {"write_buffer": "16MiB", "wal_max": "64MiB", "block_cache": "8MiB", "
 TIER_CACHE_BYTES = 32 << 20  # the minimum
 # tcmalloc's caches are small too. By default they take hours to fill at this load, and a leak could hide in them.
 ALLOCATOR = {"TCMALLOC_MAX_TOTAL_THREAD_CACHE_BYTES": str(1 << 20), "TCMALLOC_AGGRESSIVE_DECOMMIT": "true"}
+PR_SET_THP_DISABLE = 41
 # More than a coordinator keeps of request ids, watch history and log (server/coordinator/locks/limits.h).
 REPORTS_TO_FILL = 60_000
 REPORTS_IN_FLIGHT = 200
@@ -235,6 +237,12 @@ class Soak:
         wait_until("the share group has accepted each order once", finished)
 
 
+def disable_huge_pages():
+    """Child processes inherit it. The kernel refills the released parts of a huge page, so freed memory would look like a leak."""
+    if ctypes.CDLL(None, use_errno=True).prctl(PR_SET_THP_DISABLE, *map(ctypes.c_ulong, (1, 0, 0, 0))) != 0:
+        raise OSError(ctypes.get_errno(), "cannot disable huge pages")
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--minutes", type=int, default=90, help=f"at least 3; growth fails a run of {GROWTH_MINUTES_MIN} or more")
@@ -245,6 +253,7 @@ def main():
     print(f"seed {options.seed}", flush=True)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))  # so that the stack cleans up
     os.environ.update(ALLOCATOR)
+    disable_huge_pages()
     with contextlib.ExitStack() as stack:
         soak = Soak(stack.enter_context, options.seed)
         try:
