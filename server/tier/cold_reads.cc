@@ -115,9 +115,9 @@ ColdReads::Slots::iterator ColdReads::AddChunk(const ColdRead& read, const Foote
   std::vector<Block> blocks;
   size_t bytes = 0;
   for (auto block = first_block; block != footer.blocks.end(); ++block) {
-    if (bytes != 0 && (bytes + block->size > bytes_max || !MayPrefetch(bytes + block->size))) break;
+    if (bytes != 0 && (bytes + block->decoded_bytes() > bytes_max || !MayPrefetch(bytes + block->decoded_bytes()))) break;
     if (FindChunk(read.group, footer, block->extent.first) != slots_.end()) break;
-    bytes += block->size;
+    bytes += block->decoded_bytes();
     blocks.push_back(*block);
   }
   const auto download = [objects = read.objects, object = footer.object, blocks]() -> Result<Content> {
@@ -142,7 +142,7 @@ void ColdReads::ReadAhead(const ColdRead& read, Slots::iterator chunk) {
     }
     chunk = FindChunk(read.group, *location.footer, next);
     if (chunk == slots_.end()) {
-      if (!MayPrefetch(FirstEndingAfter(location.footer->blocks, next)->size)) return;
+      if (!MayPrefetch(FirstEndingAfter(location.footer->blocks, next)->decoded_bytes())) return;
       chunk = AddChunk(read, *location.footer, next, bytes);
       chunk->second.sequential = true;
     }
@@ -178,14 +178,7 @@ void ColdReads::Start(const Key& key) {
 
 void ColdReads::OnDownloaded(const Key& key, Result<Content> content) {
   Slot& slot = slots_.at(key);
-  if (content.ok()) {
-    // With small batches, the entries take more memory than their bytes.
-    const size_t overhead = content->entries.capacity() * sizeof(storage::Entry);
-    slot.bytes += overhead;
-    bytes_ += overhead;
-  } else {
-    failed_.push_back(key);
-  }
+  if (!content.ok()) failed_.push_back(key);
   failure_ = content.status().reason() == Reason::kStoreUnavailable ? content.status() : Status();
   failed_at_ = clock_.Now();
   slot.content = std::move(content);

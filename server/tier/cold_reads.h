@@ -46,7 +46,7 @@ class ColdReads {
   // Drops what nobody has used for a while, and evicts idle chunks for queued downloads.
   void Tick();
 
-  // Including the downloads in flight.
+  // Including the downloads in flight. Only footers, or a single block, can exceed the limit.
   size_t bytes() const { return bytes_; }
   // The error of the last download, if the store was unavailable, and when it ended.
   const Status& failure() const { return failure_; }

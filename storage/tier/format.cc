@@ -1,5 +1,7 @@
 #include "storage/tier/format.h"
 
+#include <functional>
+#include <numeric>
 #include <utility>
 
 #include "storage/base/crc32c.h"
@@ -261,12 +263,11 @@ Result<Footer> DecodeFooter(std::string_view bytes, uint64_t position) {
 }
 
 Result<std::vector<storage::Entry>> DecodeBlocks(const Bytes& bytes, std::span<const Block> blocks) {
+  const uint64_t start = blocks.front().position;
+  if (blocks.back().position + blocks.back().size - start > bytes.size()) return Malformed("it is truncated");
   std::vector<storage::Entry> entries;
-  for (const Block& block : blocks) {
-    const uint64_t at = block.position - blocks.front().position;
-    if (at + block.size > bytes.size()) return Malformed("it is truncated");
-    FLOTILLA_RETURN_IF_ERROR(DecodeBlock(bytes.Slice(at, block.size), block, &entries));
-  }
+  entries.reserve(std::transform_reduce(blocks.begin(), blocks.end(), size_t{0}, std::plus(), std::mem_fn(&Block::entry_count)));
+  for (const Block& block : blocks) FLOTILLA_RETURN_IF_ERROR(DecodeBlock(bytes.Slice(block.position - start, block.size), block, &entries));
   return entries;
 }
 

@@ -58,6 +58,11 @@ struct Block {
   uint64_t position = 0;
   uint32_t size = 0;
   uint32_t checksum = 0;  // of the checksums of its entries
+
+  // All that is not payload is entry headers.
+  size_t entry_count() const { return (size - std::min<uint64_t>(size, extent.bytes)) / storage::kEncodedHeaderBytes; }
+  // The memory that it takes after DecodeBlocks. With small batches, that is much more than `size`.
+  size_t decoded_bytes() const { return size + entry_count() * sizeof(storage::Entry); }
 };
 
 struct OffsetRange {
@@ -131,7 +136,7 @@ class ObjectBuilder {
 Result<uint32_t> FooterBytes(std::string_view tail);
 // `position`: where `bytes` start in the object.
 Result<Footer> DecodeFooter(std::string_view bytes, uint64_t position);
-// `bytes` are those of the consecutive `blocks`. Verifies every entry. The payloads share `bytes`.
+// `bytes` are those of the consecutive `blocks`, at least one. Verifies every entry. The payloads share `bytes`.
 Result<std::vector<storage::Entry>> DecodeBlocks(const Bytes& bytes, std::span<const Block> blocks);
 // Turns the aborted batches among `entries` into gaps, for read committed.
 void HideAborted(std::span<const OffsetRange> aborted, std::span<storage::Entry> entries);

@@ -5,6 +5,7 @@
 
 #include <atomic>
 #include <future>
+#include <utility>
 
 #include "raft/node/thread_executor.h"
 #include "raft/node/thread_pool.h"
@@ -112,6 +113,47 @@ TEST_F(ColdReadsTest, ManyReadersFinishWithinASmallCache) {
   }
   EXPECT_LT(peak_bytes_, kCacheBytes * 11 / 10);
   EXPECT_LT(Downloaded(), 2 * readers.size() * uploading_.written_bytes);
+}
+
+TEST_F(ColdReadsTest, SmallBatchesStayWithinTheCache) {
+  constexpr size_t kCacheBytes = 200'000;
+  const Offset first = log_->manifest.local_start().offset;
+  log_->batch_bytes = 1;
+  log_->block_bytes = 4 * limits::kKiB;
+  for (int i = 0; i < 10; ++i) log_->Upload(1000);
+  raft::ManualExecutor queue;
+  ColdReads reads(kCacheBytes, queue, queue, clock_);
+  ColdRead read{.group = GroupId{1}, .objects = log_->objects, .manifest = log_->manifest, .offset = first, .bytes_max = 1};
+  size_t peak_bytes = 0;
+  while (read.offset < log_->manifest.local_start().offset) {
+    if (const auto entries = reads.Read(read, nullptr)) {
+      read.offset = (*entries)->front().header.end_offset();
+    } else {
+      ASSERT_TRUE(queue.RunOne());
+    }
+    peak_bytes = std::max(peak_bytes, reads.bytes());
+  }
+  EXPECT_GT(peak_bytes, kCacheBytes * 9 / 10);
+  EXPECT_LE(peak_bytes, kCacheBytes);
+}
+
+TEST_F(ColdReadsTest, ADownloadReservesTheMemoryOfItsDecodedEntries) {
+  constexpr size_t kBatches = 100;
+  const Offset first = log_->manifest.local_start().offset;
+  log_->block_bytes = limits::kMiB;
+  log_->Upload(kBatches);
+  raft::ManualExecutor queue;
+  ColdReads reads(100 * limits::kMiB, queue, queue, clock_);
+  const ColdRead read{.group = GroupId{1}, .objects = log_->objects, .manifest = log_->manifest, .offset = first, .bytes_max = 1};
+  size_t footer_bytes = 0;
+  size_t reserved_bytes = 0;
+  while (!reads.Read(read, nullptr)) {
+    footer_bytes = std::exchange(reserved_bytes, reads.bytes());
+    queue.RunAll();
+  }
+  const size_t batch_bytes = storage::kEncodedHeaderBytes + storage::kBatchHeaderBytes + log_->batch_bytes;
+  EXPECT_EQ(reserved_bytes - footer_bytes, kBatches * (batch_bytes + sizeof(storage::Entry)));
+  EXPECT_EQ(reads.bytes(), reserved_bytes);
 }
 
 TEST_F(ColdReadsTest, WithoutALeaseNothingIsWrittenOrDeleted) {

@@ -18,9 +18,9 @@ class UploadedLog {
   // `store` outlives this. Three references fold.
   explicit UploadedLog(objects::Store& store) : objects(store, kTestFolder) { CHECK(store.Put("cluster/marker", Bytes::Static("m")).ok()); }
 
-  // Each batch is a block. `aborted` is an offset.
+  // `aborted` is an offset.
   BuiltObject Build(size_t batches, Term term = Term{1}, uint64_t aborted = UINT64_MAX) {
-    ObjectBuilder builder(manifest.uploaded_end().bytes_before, 1);
+    ObjectBuilder builder(manifest.uploaded_end().bytes_before, block_bytes);
     for (Offset offset = manifest.uploaded_end().offset; offset < manifest.uploaded_end().offset + batches * batch_records;
          offset = offset + batch_records) {
       std::string payload(storage::kBatchHeaderBytes + batch_bytes, static_cast<char>(offset.value()));
@@ -49,6 +49,7 @@ class UploadedLog {
   Manifest manifest;
   uint32_t batch_records = 1;
   size_t batch_bytes = kRecordBytes;
+  size_t block_bytes = 1;  // each batch is a block
 
  private:
   uint64_t built_ = 0;
