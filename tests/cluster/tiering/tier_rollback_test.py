@@ -67,6 +67,13 @@ class RolledBackClusterTest(TierScene):
     def topic_folder(self):
         return stored_paths(self.place, f"*/{self.topic_id}")[0]
 
+    def wait_until_described(self, pattern):
+        """An idle partition's leader stores its description at its next tick, and then deletes the earlier ones."""
+        def is_the_only_one():
+            return [path.match(pattern) for path in stored_paths(self.topic_folder(), "0/topic/*[0-9]")] == [True]
+
+        wait_until(f"the only description is {pattern}", is_the_only_one)
+
     def abandoned_description(self, folder):
         wait_until("the restored leader has stored its description", lambda: len(stored_paths(folder, "0/topic/*[0-9]")) == 2)
         return stored_paths(folder, "0/topic/*[0-9]")[1]
@@ -152,6 +159,7 @@ class RolledBackClusterTest(TierScene):
             self.restart(2)
             self.run_on(self.cluster, "topic", "delete", self.topic, "--yes")
             wait_until("the store knows of the deletion", self.is_listed_as_deleted)
+            self.wait_until_described("*4-*")
             self.verify("--cluster", code=0)
             self.create_tiered()
             abandoned, recreated = self.upload(30, seed=2), self.topic_folder()
@@ -165,10 +173,11 @@ class RolledBackClusterTest(TierScene):
         self.create_tiered()
         live = self.upload(20, seed=1)
         with self.abandoned_history():
-            self.restart(2)
             self.run_on(self.cluster, "topic", "add-partitions", self.topic, 2)
+            self.restart(2)
             self.write(some_values(10), partition=1)
             wait_until_evicted(self.client, self.topic)
+            self.wait_until_described("*4-*1")
         description = self.abandoned_description(self.topic_folder())
         self.assertEqual(self.follow_the_advice(), {self.topic_folder() / "1", description})
         self.assertEqual(self.export(self.place), live)
@@ -190,9 +199,9 @@ class RolledBackClusterTest(TierScene):
         self.create_tiered()
         self.upload(20, seed=1)
         with self.abandoned_history():
-            wait_until("the new leader has stored its description", lambda: stored_paths(self.topic_folder(), "0/topic/*2-*1"))
+            self.wait_until_described("*2-*1")
             self.alter("retention_ms=1d")
-            wait_until("the setting is stored", lambda: stored_paths(self.topic_folder(), "0/topic/*2-*2"))
+            self.wait_until_described("*2-*2")
         description = self.abandoned_description(self.topic_folder())
         self.assertEqual(self.follow_the_advice(), {description})
         self.verify("--cluster", code=0)
