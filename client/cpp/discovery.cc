@@ -18,6 +18,8 @@ namespace {
 
 constexpr Duration kDiscoverEvery = std::chrono::seconds(30);
 constexpr Duration kDiscoverTimeout = std::chrono::seconds(2);
+// While no node is known, the client cannot fail over.
+constexpr Duration kDiscoverAgainAfter = std::chrono::milliseconds(250);
 // The one-time cost of an advertised address that drops packets. Also the DNS timeout of the client's thread.
 constexpr Duration kDiscoverWait = std::chrono::milliseconds(200);
 
@@ -72,6 +74,11 @@ Error Discovery::Fetch(const std::optional<std::string>& topic, std::optional<Du
     if (first) refresh_at_ = client_.clock().Now() + kDiscoverEvery;
     lock.unlock();
     if (first) client_.Post([this] { ResolveNames(); });
+  } else if (error.retry() != Retry::kNever) {
+    client_.Post([this] {  // on the client's thread, which then waits for the new time
+      const std::lock_guard lock(mutex_);
+      if (cluster_id_.empty()) refresh_at_ = std::min(refresh_at_, client_.clock().Now() + kDiscoverAgainAfter);
+    });
   }
   ProbeCandidates(/*verified_too=*/false);  // also after a failure: a node that was down may be the only one now
   if (topic && error.ok()) AwaitNewCandidates();

@@ -21,7 +21,8 @@ class Discovery {
   explicit Discovery(Client& client) : client_(client) {}
 
   // Calls GetMetadata, for one topic or for the nodes alone, and updates the client's view. Probes the addresses that are not verified.
-  // Waits a moment for those that are new, so that the first stream can go to the leader.
+  // Waits a moment for those that are new, so that the first stream can go to the leader. Until it has succeeded once, a
+  // transient failure is retried in the background.
   Error Fetch(const std::optional<std::string>& topic, std::optional<Duration> timeout);
 
   // Refreshes the partitions and leaders of a topic, or with "" of all, on the client's thread. Does nothing while that refresh is queued,

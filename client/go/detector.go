@@ -58,6 +58,9 @@ func (p *nodePool) served(n *node) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	n.servedAt, n.heardAt = time.Now(), time.Now()
+	if len(p.discovered) == 0 {
+		p.responded.broadcast()
+	}
 }
 
 // With the lock held.

@@ -41,7 +41,7 @@ func (p *nodePool) startDiscovery() {
 	}
 }
 
-// refresh returns false to be retried soon.
+// refresh returns false to be retried soon: while no node is discovered, as soon as a call has a response.
 func (p *nodePool) keepRefreshing(refresh func(context.Context) bool) {
 	interval := refreshInterval
 	if p.rack != "" {
@@ -49,12 +49,18 @@ func (p *nodePool) keepRefreshing(refresh func(context.Context) bool) {
 	}
 	for {
 		p.mu.Lock()
-		failed := p.failed.next()
+		failed, responded := p.failed.next(), p.responded.next()
 		p.mu.Unlock()
 		ctx, cancel := context.WithTimeout(p.ctx, refreshTimeout)
 		done := refresh(ctx)
 		cancel()
-		if !sleep(p.ctx, refreshIntervalMin) {
+		if done {
+			responded = nil
+		}
+		select {
+		case <-responded:
+		case <-time.After(refreshIntervalMin):
+		case <-p.ctx.Done():
 			return
 		}
 		if done {

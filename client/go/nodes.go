@@ -72,6 +72,7 @@ type nodePool struct {
 	turn       int
 	changed    signal // the state of a node
 	failed     signal // a call or a connection
+	responded  signal // a node, while none is discovered and so the client cannot fail over
 
 	inRack        []string // the discovered addresses in the client's rack
 	rackUnknown   bool     // the metadata has had no such address, at least once

@@ -1,11 +1,32 @@
 """Discovery of nodes, the failure detector, the delivery timeout, and nodes behind a proxy or a slow link."""
 
 import time
+import unittest
 
 from conformance import COMMANDS, Dialog, OnNodes, in_each_language, shared_cluster
+from drivers import Driver
+from mock_broker import ClusterBroker
 from nodes import Cluster, wait_until
 from pipeline import Pipeline, cluster_with_cuts
 from proxy import Proxy
+
+
+class DiscoveryTest(unittest.TestCase):
+    @in_each_language(but=["cpp"])  # its producer does not open without metadata; see tests/unit/client/client_test.cc
+    def test_a_client_that_knows_no_node_asks_again_after_each_response(self):
+        other = self.enterContext(ClusterBroker())
+        bootstrap = self.enterContext(ClusterBroker([other.address], failures=45))  # too many to ask once a second
+        producer = self.enterContext(Driver(COMMANDS[self.language], "write", bootstrap.address, "t", "none"))
+
+        def write_to(broker):
+            count = len(broker.written)
+            producer.say("- value")
+            wait_until("the record is written", lambda: len(broker.written) > count)
+
+        write_to(bootstrap)
+        wait_until("the nodes are advertised", lambda: write_to(bootstrap) or bootstrap.advertised.is_set())
+        bootstrap.stop(grace_s=1)
+        write_to(other)
 
 
 class FailoverTest(OnNodes):

@@ -11,7 +11,7 @@ import sys
 import drivers
 from conformance import COMMANDS
 from conformance_consumers import CommitsTest, LoopsTest, RebalanceTest  # noqa: F401
-from conformance_failover import FailoverTest, FailureDetectorTest, ProxyTest  # noqa: F401
+from conformance_failover import DiscoveryTest, FailoverTest, FailureDetectorTest, ProxyTest  # noqa: F401
 from conformance_faults import FaultsTest  # noqa: F401
 from conformance_locks import LocksTest  # noqa: F401
 from conformance_producers import KeysTest, ProducersTest  # noqa: F401

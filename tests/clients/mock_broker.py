@@ -7,7 +7,7 @@ import time
 
 import grpc
 
-from flotilla.v1 import admin_pb2, admin_pb2_grpc, consume_pb2, consume_pb2_grpc, group_pb2, group_pb2_grpc
+from flotilla.v1 import admin_pb2, admin_pb2_grpc, cluster_pb2, cluster_pb2_grpc, consume_pb2, consume_pb2_grpc, group_pb2, group_pb2_grpc
 from flotilla.v1 import errors_pb2, produce_pb2, produce_pb2_grpc, security_pb2, security_pb2_grpc, transaction_pb2, transaction_pb2_grpc
 from nodes import wait_until
 
@@ -49,8 +49,8 @@ class MockBroker(
     def __exit__(self, *_):
         self.stop()
 
-    def stop(self):
-        self._server.stop(None).wait()
+    def stop(self, grace_s=None):
+        self._server.stop(grace_s).wait()
 
     def GetConfig(self, request, context):
         self._note("GetConfig", context)
@@ -110,6 +110,27 @@ class MockBroker(
         self.written.append(sequence)
         placement = {"base_offset": sequence, "record_count": len(request.items[0].batch.records.records)}
         return produce_pb2.ProduceResponse(results=[{"placements": [placement]}], partition_count=1)
+
+
+class ClusterBroker(MockBroker, cluster_pb2_grpc.ClusterServiceServicer):
+    """It advertises `addresses`, after it has answered GetMetadata `failures` times with a transient error."""
+
+    def __init__(self, addresses=(), failures=0):
+        super().__init__()
+        self.advertised = threading.Event()
+        self._nodes = [{"client_address": address} for address in (self.address, *addresses)]
+        self._failures = failures
+        cluster_pb2_grpc.add_ClusterServiceServicer_to_server(self, self._server)
+
+    def GetServerInfo(self, request, context):
+        return cluster_pb2.GetServerInfoResponse(cluster_id="one")
+
+    def GetMetadata(self, request, context):
+        if self._failures:
+            self._failures -= 1
+            context.abort(grpc.StatusCode.UNAVAILABLE, "not now")
+        self.advertised.set()
+        return cluster_pb2.GetMetadataResponse(cluster_id="one", nodes=self._nodes)
 
 
 class LoginBroker(MockBroker, security_pb2_grpc.LoginServiceServicer):

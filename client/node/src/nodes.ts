@@ -171,7 +171,9 @@ export class Nodes {
         warn(`no node is in rack ${this.rack}, so reads go to any node; compare it with node.rack, also its case`);
       }
     } catch (error) {
-      if ((error as { retry?: string }).retry !== "NEVER") this.refreshAt = performance.now() + FAILURE_BACKOFF_MS;
+      // A client that knows no node cannot fail over, so it asks again after the next response.
+      const backoffMs = this.advertised.length > 0 ? FAILURE_BACKOFF_MS : 0;
+      if ((error as { retry?: string }).retry !== "NEVER") this.refreshAt = performance.now() + backoffMs;
     }
   }
 

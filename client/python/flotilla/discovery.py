@@ -170,11 +170,10 @@ class Discovery:
         self._refresh_at = time.monotonic() + REFRESH_EVERY_S
         try:
             self.learn(connection.cluster.GetMetadata(_NODES, timeout=PROBE_S / 2, metadata=self._identity.current))
-        except ValueError:
-            pass  # the channel was closed meanwhile
-        except grpc.RpcError as failure:
-            if error_of_call(failure).retry is not Retry.NEVER:
-                self._refresh_at = time.monotonic() + 5 * PROBE_S
+        except (grpc.RpcError, ValueError) as failure:  # ValueError: the channel was closed meanwhile
+            if isinstance(failure, ValueError) or error_of_call(failure).retry is not Retry.NEVER:
+                # A client that knows no node cannot fail over, so it asks again after the next response.
+                self._refresh_at = time.monotonic() + (5 * PROBE_S if self._advertised else 0)
 
     def failed(self, connection: Connection, error: Error) -> bool:
         """A call had a transient error. Returns whether to change the node."""

@@ -234,6 +234,17 @@ TEST_F(ClientTest, NoRecordGoesToAnotherClusterAtTheLeadersAdvertisedAddress) {
   EXPECT_EQ(foreign.produce_streams(), 0);
 }
 
+TEST_F(ClientTest, AFailedFirstDiscoveryIsRetriedInTheBackground) {
+  const FakeBroker other(log, {.node_id = 2});
+  broker.SetCluster({{1, broker.address()}, {2, other.address()}}, 1);
+  broker.Hold(FakeBroker::Held::kAll);
+  ASSERT_FALSE(client.RefreshTopic("logs", std::chrono::milliseconds(100)).ok());
+  broker.Hold(FakeBroker::Held::kNothing);
+  const MonotonicTime give_up = client.clock().Now() + kPatience;
+  while (client.view().Addresses().size() < 2 && client.clock().Now() < give_up) std::this_thread::sleep_for(std::chrono::milliseconds(5));
+  EXPECT_THAT(client.view().Addresses(), ::testing::Contains(other.address()));
+}
+
 TEST_F(ClientTest, AClientEndsWithoutWaitingForItsBackgroundCalls) {
   broker.Hold(FakeBroker::Held::kAll);
   Error ended;

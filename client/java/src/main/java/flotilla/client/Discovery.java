@@ -97,7 +97,13 @@ final class Discovery {
     long pauseMs = REFRESH_MS_MIN;
     try {
       while (true) {
+        CountDownLatch response = endpoints.nextResponse();
         boolean allResponded = refresh();
+        if (!allResponded && advertised.isEmpty()) {
+          // A client that knows no node cannot fail over, so it does not back off.
+          response.await(REFRESH_MS_MIN, MILLISECONDS);
+          continue;
+        }
         Thread.sleep(REFRESH_MS_MIN);
         long waitMs = allResponded ? REFRESH_MS_MAX : pauseMs;
         boolean rackIsDown = rackHasNodes && endpoints.inRack().isEmpty();

@@ -46,6 +46,7 @@ final class Endpoint implements ClientInterceptor {
   /** Calls with these options report their progress to {@link #nanosSilentSince}. */
   final CallOptions tracked = CallOptions.DEFAULT.withExecutor(Runnable::run).withStreamTracerFactory(new Progress());
   private final ManagedChannelBuilder<?> channels;
+  private final Runnable onResponse;
   private final Set<Watched<?, ?>> calls = ConcurrentHashMap.newKeySet();
   // Readings of System.nanoTime.
   private volatile long failedAt = System.nanoTime() - TimeUnit.DAYS.toNanos(1);
@@ -57,7 +58,8 @@ final class Endpoint implements ClientInterceptor {
   volatile long heardAt = failedAt;
 
   /** Does not connect yet. TLS is verified against {@code authority}. */
-  Endpoint(String address, String authority, ChannelCredentials credentials, List<ClientInterceptor> headers) {
+  Endpoint(String address, String authority, ChannelCredentials credentials, List<ClientInterceptor> headers, Runnable onResponse) {
+    this.onResponse = onResponse;
     String target = "dns:///" + address.replace("%", "%25").replace("[", "%5B").replace("]", "%5D");
     channels = Grpc.newChannelBuilder(target, credentials)
         .keepAliveTime(10, TimeUnit.SECONDS) // brokers allow no more pings than this
@@ -168,6 +170,7 @@ final class Endpoint implements ClientInterceptor {
         @Override
         public void onMessage(A message) {
           servedAt = heardAt = System.nanoTime();
+          onResponse.run();
           if (message instanceof ProduceStreamResponse response && !response.hasHeartbeat()) {
             unanswered.decrementAndGet();
           }

@@ -14,6 +14,7 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.concurrent.CountDownLatch;
 
 /** The endpoints that calls may go to, in the order of preference, and the one in use. Any thread may use it. */
 final class Endpoints {
@@ -29,6 +30,7 @@ final class Endpoints {
   private List<Endpoint> usable;
   private volatile Endpoint inUse;
   private volatile boolean closed;
+  private volatile CountDownLatch response = new CountDownLatch(0);
   /** An isolated node is not left then: it may have the only replica. */
   volatile boolean readsUnreplicated;
 
@@ -53,6 +55,12 @@ final class Endpoints {
     return usable;
   }
 
+  /** Opens when any endpoint responds to a call other than a probe. Only the latest one that was returned does. */
+  CountDownLatch nextResponse() {
+    response = new CountDownLatch(1);
+    return response;
+  }
+
   /** A healthy endpoint in the client's rack. */
   synchronized Optional<Endpoint> inRack() {
     return usable.stream().filter(endpoint -> endpoint.inRack && endpoint.isHealthy() && (!endpoint.isolated || readsUnreplicated))
@@ -63,7 +71,7 @@ final class Endpoints {
   synchronized Endpoint open(String address, String name) {
     checkOpen();
     String authority = tlsName == null ? name : tlsName;
-    return byAddress.computeIfAbsent(address, key -> new Endpoint(key, authority, credentials, headers));
+    return byAddress.computeIfAbsent(address, key -> new Endpoint(key, authority, credentials, headers, () -> response.countDown()));
   }
 
   synchronized void publish(List<Endpoint> endpoints) {
