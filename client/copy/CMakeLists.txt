@@ -37,8 +37,9 @@ set(mirror_sources mirror/compare.cc mirror/decisions.cc mirror/hidden_consumers
     mirror/offset_sync.cc mirror/promote.cc mirror/queue_sync.cc mirror/resolve.cc mirror/site.cc mirror/status.cc mirror/topic_copier.cc)
 
 # backup/
-set(backup_sources backup_plan.cc backup_reader.cc backup_writer.cc catalog.cc checkpoints.cc create.cc encryption.cc format.cc
-                   job_runner.cc object_store.cc prune.cc restore.cc restore_choice.cc restore_offsets.cc store_lock.cc verify.cc)
+set(backup_sources backup_plan.cc backup_reader.cc backup_writer.cc catalog.cc checkpoints.cc coordinator_backup.cc create.cc
+                   encryption.cc format.cc job_runner.cc object_store.cc prune.cc restore.cc restore_choice.cc restore_offsets.cc
+                   store_lock.cc verify.cc)
 list(TRANSFORM backup_sources PREPEND backup/)
 
 set(tier_sources tier/cluster_comparison.cc tier/histories.cc tier/tier_catalog.cc tier/tier_source.cc tier/tier_verify.cc)

@@ -11,8 +11,8 @@
 #include "client/copy/backup/backup_reader.h"
 #include "client/copy/backup/backup_writer.h"
 #include "client/copy/backup/checkpoints.h"
+#include "client/copy/backup/coordinator_backup.h"
 #include "client/copy/backup/errors.h"
-#include "client/copy/backup/restore_offsets.h"
 #include "client/copy/backup/store_lock.h"
 #include "client/copy/holes.h"
 #include "client/copy/patterns.h"
@@ -68,7 +68,8 @@ class BackupCreator {
         options_(options),
         observer_(observer),
         lock_(store, clock, StoreLock::Kind::kCreate),
-        files_(store, manifest_, options.file_bytes) {}
+        files_(store, manifest_, options.file_bytes),
+        coordinators_(source, store, options, observer, manifest_, files_, [this] { return KeepGoing(); }) {}
 
   Result<BackupSummary> Run() {
     // The order matters. A worker's outputs precede its committed offset, so they are below the high watermarks that are read later.
@@ -213,102 +214,29 @@ class BackupCreator {
 
   // Each listing asks all coordinators, so one without a leader fails them all.
   Error ReadCoordinators() {
-    for (const auto step :
-         {&BackupCreator::AwaitPendingOffsets, &BackupCreator::ReadGroupOffsets, &BackupCreator::ReadQueues, &BackupCreator::WriteKeys}) {
-      const Error error = (this->*step)();
-      if (error.ok()) continue;
-      if (IsTimeout(error)) FindMoreLeaderless();
-      if (!IsTimeout(error) || !leaderless_.contains(kCoordinatorsTopic)) return error;
-      for (const int32_t index : leaderless_.at(kCoordinatorsTopic)) manifest_.add_unavailable_coordinators(index);
-      group_offsets_.clear();
-      queues_.clear();
-      manifest_.clear_keys();
-      break;
-    }
+    Error error = AwaitPendingOffsets();
+    if (error.ok()) error = coordinators_.Read(first_listed_, earlier_.empty() || options_.full ? "" : earlier_.back().id);
+    if (IsTimeout(error)) FindMoreLeaderless();
+    if (!IsTimeout(error) || !leaderless_.contains(kCoordinatorsTopic)) return error;
+    for (const int32_t index : leaderless_.at(kCoordinatorsTopic)) manifest_.add_unavailable_coordinators(index);
+    coordinators_.Discard();
     return {};
   }
 
   // After the records, which show whether the previous backup's offsets still mean the same records.
   Error KeepCoordinatorState() {
     if (manifest_.unavailable_coordinators().empty() || earlier_.empty()) return {};
-    const auto warn = [this](const Error& unreadable) {
-      WarnOfLostState(unreadable.message());
-      return Error();
-    };
     if (reusable_.empty()) {
-      WarnOfLostState("it is not encrypted to the same keys");
+      coordinators_.WarnOfLostState("it is not encrypted to the same keys");
       return {};
     }
-    const Result<Manifest> previous = ReadManifest(store_, earlier_.back().id);
-    if (!previous.ok()) return warn(previous.error());
-    CopiedQueueTopics continued;
-    for (const backup::v1::Topic& base : previous->topics()) {
+    return coordinators_.KeepPrevious(earlier_.back().id, [this](const backup::v1::Topic& base) {
       const auto found = topics_.find({.name = base.name(), .id = base.topic_id()});
-      if (found == topics_.end() || found->second.state == State::kDeleted) continue;
-      if (found->second.restarts != 0 || !WhyFullBackup(base, found->second.live).empty()) {
-        observer_.on_notice("warning: topic " + base.name() + " does not continue the previous backup, so it has no offsets or queues");
-        continue;
-      }
-      group_offsets_[found->first].assign(base.offsets().begin(), base.offsets().end());
-      continued[base.name()] = {};
-    }
-    if (IsEncrypted(*previous)) return KeepEncryptedState(*previous, continued);
-    const Result<std::vector<SelectedQueue>> queues = ReadStoredQueues(store_, *previous, {}, continued, options_.topics);
-    if (!queues.ok()) return warn(queues.error());
-    for (const SelectedQueue& queue : *queues) {
-      if (Error error = files_.Append(queue.state, manifest_.add_queues()); !error.ok()) return error;
-    }
-    BlockReader blocks(store_, *previous);
-    for (int i = 0; options_.keys && i < previous->keys_size(); ++i) {
-      backup::v1::Keys keys;
-      if (Error error = blocks.Read(previous->keys(i), &keys); !error.ok()) return warn(error);
-      if (Error error = files_.Append(keys, manifest_.add_keys()); !error.ok()) return error;
-    }
-    return {};
-  }
-
-  // Refers to the previous backup's blocks, which cannot be rewritten without a private key.
-  Error KeepEncryptedState(const Manifest& previous, const CopiedQueueTopics& continued) {
-    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const DataFileSizes sizes, ListDataFiles(store_));
-    const auto first_file = static_cast<uint32_t>(manifest_.files_size());
-    manifest_.mutable_files()->MergeFrom(previous.files());
-    const auto keep = [&](BlockRef block, google::protobuf::RepeatedPtrField<BlockRef>* blocks) {
-      const Error error = CheckDataFileListed(sizes, previous.files(static_cast<int>(block.file())));
-      block.set_file(first_file + block.file());
-      if (error.ok()) blocks->Add(std::move(block));
-      else WarnOfLostState(error.message());
-    };
-    for (const BlockRef& block : previous.queues()) {
-      const v1::QueueState& outline = block.queue_outline();
-      const std::optional<SelectedQueue> selected = SelectQueueState(outline, continued, options_.topics);
-      if (!selected) continue;
-      const bool whole = selected->state.sources_size() == outline.sources_size() && selected->state.topics_size() == outline.topics_size();
-      if (whole) keep(block, manifest_.mutable_queues());
-      else WarnOfLostState("queue " + outline.queue() + " has a topic that does not continue the previous backup");
-    }
-    for (int i = 0; options_.keys && i < previous.keys_size(); ++i) keep(previous.keys(i), manifest_.mutable_keys());
-    return {};
-  }
-
-  void WarnOfLostState(std::string_view why) const {
-    observer_.on_notice("warning: not all offsets, queues and keys of the previous backup are kept: " + std::string(why));
-  }
-
-  Error ReadGroupOffsets() {
-    FLOTILLA_ASSIGN_OR_RETURN_ERROR(const GroupOffsets groups, source_.ListGroupOffsets({}, first_listed_));
-    std::map<std::string, std::string> ids;
-    for (const TopicKey& key : first_listed_) ids[key.name] = key.id;
-    for (const auto& [group, offsets] : groups) {
-      for (const CommittedOffset& offset : offsets) {
-        backup::v1::CommittedOffset& stored = group_offsets_[{.name = offset.topic, .id = ids[offset.topic]}].emplace_back();
-        stored.set_group(group);
-        stored.set_partition(offset.partition);
-        stored.set_offset(offset.offset);
-        const bool encrypts = IsEncrypted(manifest_) && !offset.metadata.empty();
-        stored.set_metadata(encrypts ? EncryptEnvelope(manifest_, offset.metadata) : offset.metadata);
-      }
-    }
-    return {};
+      if (found == topics_.end() || found->second.state == State::kDeleted) return false;
+      if (found->second.restarts == 0 && WhyFullBackup(base, found->second.live).empty()) return true;
+      observer_.on_notice("warning: topic " + base.name() + " does not continue the previous backup, so it has no offsets or queues");
+      return false;
+    });
   }
 
   // A user that has lost a grant does not see the topic at all.
@@ -325,43 +253,6 @@ class BackupCreator {
     return {};
   }
 
-  Error ReadQueues() {
-    FLOTILLA_ASSIGN_OR_RETURN_ERROR(QueueStates states, source_.ExportQueues({}, first_listed_));
-    queues_ = std::move(states);
-    return earlier_.empty() || options_.full ? Error() : CheckNoConsumerIsHidden();
-  }
-
-  // As for topics. A damaged backup is reported when it is continued.
-  Error CheckNoConsumerIsHidden() {
-    const Result<Manifest> previous = ReadManifest(store_, earlier_.back().id);
-    if (!previous.ok()) return {};
-    std::set<std::string> groups;
-    CopiedQueueTopics topics;
-    for (const backup::v1::Topic& topic : previous->topics()) {
-      if (!MatchesAny(options_.topics, topic.name())) continue;
-      topics[topic.name()] = {};
-      for (const backup::v1::CommittedOffset& offset : topic.offsets()) groups.insert(offset.group());
-    }
-    for (const auto& [topic, offsets] : group_offsets_) {
-      for (const backup::v1::CommittedOffset& offset : offsets) groups.erase(offset.group());
-    }
-    const std::string advice = " is in the previous backup; restore the grant, or leave it out with --full";
-    for (const std::string& group : groups) {
-      const Error error = source_.CheckMayDescribeGroup(group);
-      if (error.code() == client::ErrorCode::kPermissionDenied) return error.Prefixed(std::string("group ").append(group).append(advice));
-    }
-    const Result<std::vector<SelectedQueue>> stored = IsEncrypted(*previous)
-                                                          ? SelectQueueOutlines(*previous, topics, options_.topics)
-                                                          : ReadStoredQueues(store_, *previous, {}, topics, options_.topics);
-    if (!stored.ok()) return {};
-    for (const SelectedQueue& queue : *stored) {
-      const std::string& name = queue.state.queue();
-      const Error error = std::ranges::count(queues_, name, &v1::QueueState::queue) == 0 ? source_.CheckMayDescribeQueue(name) : Error();
-      if (error.code() == client::ErrorCode::kPermissionDenied) return error.Prefixed(std::string("queue ").append(name).append(advice));
-    }
-    return {};
-  }
-
   // After ReadEndOffsets, which also finds a dead-letter topic that is newer than the first listing.
   Error WriteQueues() {
     CopiedQueueTopics copied;
@@ -372,34 +263,7 @@ class BackupCreator {
     for (const TopicKey& key : first_listed_) {
       if (!topics_.contains(key)) copied.erase(key.name);
     }
-    for (const v1::QueueState& state : std::exchange(queues_, {})) {
-      const std::optional<SelectedQueue> selected = SelectQueueState(state, copied, options_.topics);
-      if (!selected) continue;
-      for (const std::string& warning : selected->warnings) observer_.on_notice(warning);
-      BlockRef* block = manifest_.add_queues();
-      if (IsEncrypted(manifest_)) *block->mutable_queue_outline() = OutlineOfQueue(selected->state);
-      if (Error error = files_.Append(selected->state, block); !error.ok()) return error;
-      if (Error error = KeepGoing(); !error.ok()) return error;
-    }
-    return {};
-  }
-
-  Error WriteKeys() {
-    if (!options_.keys) return {};
-    backup::v1::Keys keys;
-    size_t bytes = 0;
-    Error error = source_.VisitKeys([&](const v1::KeyValue& key) {
-      v1::KeyValue* stored = keys.add_keys();
-      stored->set_key(key.key());
-      stored->set_value(key.value());
-      bytes += stored->ByteSizeLong();
-      if (bytes < options_.block_bytes) return Error();
-      bytes = 0;
-      const Error written = files_.Append(std::exchange(keys, {}), manifest_.add_keys());
-      return written.ok() ? KeepGoing() : written;
-    });
-    if (!error.ok() || keys.keys().empty()) return error;
-    return files_.Append(keys, manifest_.add_keys());
+    return coordinators_.WriteQueues(copied);
   }
 
   Error WriteAccess() {
@@ -694,7 +558,7 @@ class BackupCreator {
   Error WriteManifest() {
     for (auto& [key, topic] : topics_) {
       if (topic.state == State::kDeleted) continue;
-      for (const backup::v1::CommittedOffset& offset : group_offsets_[key]) *topic.entry.add_offsets() = offset;
+      for (const backup::v1::CommittedOffset& offset : coordinators_.OffsetsOf(key)) *topic.entry.add_offsets() = offset;
       for (const int32_t index : topic.live.topic.skipped_partitions) topic.entry.mutable_partitions(index)->set_unavailable(true);
       *manifest_.add_topics() = std::move(topic.entry);
     }
@@ -719,14 +583,13 @@ class BackupCreator {
   StoreLock lock_;
   Manifest manifest_;
   DataFileWriter files_;
+  CoordinatorBackup coordinators_;
   std::vector<BackupSummary> earlier_;
   std::vector<BackupSummary> reusable_;  // those of `earlier_` since the recipients last changed
   std::optional<Manifest> checkpoint_;
   RecoveryTimes recoveries_;
   LeaderlessPartitions leaderless_;
-  std::map<TopicKey, std::vector<backup::v1::CommittedOffset>> group_offsets_;
   std::vector<TopicKey> first_listed_;
-  QueueStates queues_;
   std::map<TopicKey, TopicBackup> topics_;
   BackupProgress progress_;
 };
