@@ -22,6 +22,7 @@ flotilla_test(
           pace_test.cc
           queue_admin_test.cc
           read_end_test.cc
+          replica_recovery_test.cc
           replicas_test.cc
           routing_test.cc
           stale_metadata_test.cc
