@@ -43,6 +43,17 @@ TEST_F(TierObjectsTest, EveryChangedByteAndEveryTruncationIsDamage) {
   }
 }
 
+// The tier cache counts the memory of the entries, and no spare capacity.
+TEST_F(TierObjectsTest, DecodedBlocksHaveNoSpareCapacity) {
+  const BuiltObject object = log_.Build(5);
+  ASSERT_TRUE(log_.objects.Upload(object).ok());
+  const Result<Footer> footer = log_.objects.ReadFooter(object.reference);
+  ASSERT_TRUE(footer.ok());
+  const auto entries = log_.objects.ReadBlocks(footer->object, footer->blocks);
+  ASSERT_TRUE(entries.ok());
+  EXPECT_EQ(entries->capacity(), 5U);
+}
+
 TEST_F(TierObjectsTest, AMissingObjectIsDamageOnlyInAStoreWithTheMarker) {
   const Reference never_uploaded = log_.Build(1).reference;
   EXPECT_EQ(log_.objects.ReadFooter(never_uploaded).status().reason(), Reason::kObjectDamaged);
