@@ -138,6 +138,7 @@ class RolledBackClusterTest(TierScene):
         live = self.upload(30, seed=3)
         self.assertIn("trimmed at offset 40, and the cluster's log starts at 0", self.verify("--cluster", code=1))
         trim()
+        self.wait_until_described("*2-*")  # the abandoned history may have stored a description after its trim
         self.verify("--cluster", code=0)
         self.assertEqual(self.export(self.place), live[20:])
 
